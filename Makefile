@@ -22,7 +22,7 @@ LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 .DEFAULT_GOAL := help
 # A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
 .DELETE_ON_ERROR:
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-as-stranger test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak memory memory-here compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-as-stranger test-package simulate fuzz mutate lint format style spelling types contracts dockerfile image image-archive image-test bench growth scale soak memory memory-here compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds generate lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -130,10 +130,14 @@ fuzz: dev ## Fuzz each parser for ten minutes (needs Linux on x86-64; options: A
 mutate: dev ## Disable each security check alone, and list those that no test needs (options: ARGS=--help)
 	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(BIN)/python -m tests.mutation $(ARGS)
 
-lint: dev format spelling types contracts dockerfile ## Check style, spelling, types, import rules and the Dockerfile
+lint: dev style spelling types contracts dockerfile ## Check style, spelling, types, import rules and the Dockerfile
 
-format: dev
-	$(BIN)/ruff format --check .
+format: dev ## Sort the imports and format the code
+	$(BIN)/ruff check --select I --fix-only .
+	$(BIN)/ruff format .
+
+style: dev
+	$(BIN)/ruff format --check . || { echo 'Run `make format`.' >&2; exit 1; }
 	$(BIN)/ruff check .
 
 spelling: dev
@@ -266,12 +270,21 @@ cluster: ## Do the quickstart in a new kind cluster (needs Docker, kind, kubectl
 	@$(MAKE) --no-print-directory env
 	@$(BIN)/python -m tests.nodes.kind
 
-docs: dev ## Generate the tables in docs/ from the code
+# Naming the files saves the time to collect all tests.
+SNAPSHOT_FILES = $(sort $(shell grep -rlw --include='test_*.py' Snapshots $(LOCAL_SUITES)))
+
+generate: dev crds docs ## Renew all generated files and snapshots that need no other program
+	$(BIN)/python -m charts --write
+	SIGWARD_SNAPSHOTS=write $(PYTEST) -q -m snapshots $(SNAPSHOT_FILES)
+
+crds: dev
+	$(BIN)/python -m controller crds --write charts/sigward/files/crds
+	$(BIN)/python -m controller crds --signing --write charts/sigward/files/signing-crds
+
+docs: dev
 	$(BIN)/python -m controller docs --write docs/reference
 	$(BIN)/python -c 'import json; from controller.json_models.output_schema import schema; print(json.dumps(schema(), indent=2))' \
 	  > docs/reference/output.schema.json
-	SIGWARD_SNAPSHOTS=write $(PYTEST) -q -k the_page_has_the_table tests/unit/policy/predicates/test_meanings.py tests/integration/registry/test_registry_zoo.py \
-	  tests/integration/cli/test_pinning_note.py
 
 screenshot: dev ## Renew the picture of the report in the README (needs chromium)
 	$(BIN)/python -m scripts.screenshot docs/images/report.png
@@ -285,14 +298,6 @@ application-sboms: dev ## Record the SBOMs of Syft and Trivy for whole applicati
 
 check-publishers: env ## Verify the known publishers against their registries (needs the internet; ARGS=--help)
 	$(BIN)/python -m scripts.check_publishers $(ARGS)
-
-crds: dev ## Generate the resource definitions from the models
-	$(BIN)/python -m controller crds --write charts/sigward/files/crds
-	$(BIN)/python -m controller crds --signing --write charts/sigward/files/signing-crds
-
-chart: dev crds ## Generate the chart's schema, README and snapshots
-	$(BIN)/python -m charts --write
-	SIGWARD_SNAPSHOTS=write $(PYTEST) -q tests/repository/chart/test_chart_snapshots.py
 
 lock: ## Pin every dependency by hash (needs uv)
 	uv pip compile --quiet --universal --generate-hashes --no-header --no-annotate --no-emit-index-url \

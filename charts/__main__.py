@@ -31,7 +31,7 @@ def main() -> int:
         if arguments.write:
             path.write_text(text, encoding="utf-8")
         elif not path.exists() or path.read_text(encoding="utf-8") != text:
-            sys.stderr.write(f"{path.relative_to(CHART.parents[1])} differs from the code; run make chart\n")
+            sys.stderr.write(f"{path.relative_to(CHART.parents[1])} differs from the code; run make generate\n")
             status = 1
     return status
 

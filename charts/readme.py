@@ -9,7 +9,7 @@ import yaml
 from charts.schema import CHART, values_schema
 
 _INTRODUCTION: Final = """\
-<!-- `make chart` generates this file from values.yaml. -->
+<!-- `make generate` writes this file from values.yaml. -->
 # The Helm chart of Sigward
 
 Sigward admits a workload only if its images carry the signatures and attestations that your policies require. This chart

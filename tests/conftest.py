@@ -22,6 +22,7 @@ from tests.support.guard import sitecustomize as guard
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
+from tests.support.snapshots import Snapshots
 
 # Not in `pytest_configure`: before that, the conftest.py of a named suite may import modules that read variables.
 environment.isolate()
@@ -92,6 +93,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
+    if "snapshots" in getattr(item, "fixturenames", ()):
+        item.add_marker(pytest.mark.snapshots)
     if platform.system() != "Linux" and item.get_closest_marker("linux"):
         item.add_marker(pytest.mark.skip(reason="needs Linux"))
 
@@ -110,6 +113,11 @@ def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
     Pytest's own fixture lists the directories of all earlier tests to number the next one.
     """
     return tmp_path_factory.mktemp(f"test-{next(_FOLDER_NUMBERS)}", numbered=False)
+
+
+@pytest.fixture
+def snapshots() -> Snapshots:
+    return Snapshots()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-# All values of the chart. `make chart` generates values.schema.json from this file and its comments. The installation fails if
+# All values of the chart. `make generate` writes values.schema.json from this file and its comments. The installation fails if
 # you misspell a name.
 
 # Name of the Deployment, and prefix of the other objects' names. The default is `sigward`. The release name is not used, because

@@ -8,6 +8,7 @@ import pytest
 from controller.base.errors import Clue, Code
 from controller.gate.decision.report import Verdict
 from controller.messages.causes import deciding_causes
+from controller.messages.kinds import Kind
 from controller.messages.steps import steps_for
 from controller.output.text import branch
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
@@ -240,7 +241,7 @@ def test_noassertion_cannot_be_denied() -> None:
         (component("pkg:golang/./api@(devel)"), "add NOASSERTION to licenses.allow"),
         (BASH, "or ask the platform team to allow the license or exempt the package"),
         ({**BASH, "purl": ""}, "or ask the platform team to allow the license"),
-        (component("pkg:npm/a@1", "AGPL-3.0-only"), "remove or update the affected packages"),
+        (component("pkg:npm/a@1", "AGPL-3.0-only"), Kind.LICENSE.definition.step),
     ],
 )
 def test_a_step_advises_only_an_exemption_that_can_be_written(refused: dict[str, Any], ending: str) -> None:

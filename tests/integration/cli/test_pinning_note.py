@@ -1,6 +1,5 @@
 """The note about operators that may fail with pinned Pods, and its table in the manual."""
 
-import os
 import re
 from pathlib import Path
 from typing import Any
@@ -16,6 +15,7 @@ from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.scenes.adoption import RELEASE, Adoption
 from tests.support.servers.apiserver import ApiServer
+from tests.support.snapshots import Snapshots
 
 NOTE = "operators that compare image names may fail"
 PAGE = Path("docs/explanation/pinning.md")
@@ -125,13 +125,12 @@ def test_the_end_of_a_name_decides() -> None:
     assert not any(map(is_listed, ("example.com/spilo-17/exporter", "example.com/notvirt-launcher", "example.com/lite")))
 
 
-def test_the_page_has_the_table() -> None:
+def test_the_page_has_the_table(snapshots: Snapshots) -> None:
     rows = []
     for each in read_operators():
         endings = ", ".join(f"`{name}`" for name in each.repositories)
         rows.append(f"| [{each.name}]({each.evidence}) | {endings} | {each.effect} | {each.fix} |\n")
     page = PAGE.read_text(encoding="utf-8")
     expected, count = re.subn(r"(\| operator \|.*\n.*\n)(?:\|.*\n)*", lambda found: found[1] + "".join(rows), page)
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        PAGE.write_text(expected, encoding="utf-8")
-    assert (count, PAGE.read_text(encoding="utf-8")) == (1, expected), "run `make docs`"
+    assert count == 1
+    snapshots.assert_file(PAGE, expected)

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from controller.cli import main
+from controller.messages.kinds import Kind
 from controller.policy.api.predicate_types import VULN
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import CYCLONEDX
@@ -256,7 +257,7 @@ async def test_the_demo_writes_a_report(tmp_path: Path) -> None:
 async def test_the_top_of_the_report_has_only_the_first_step_of_a_topic(tmp_path: Path) -> None:
     await sigward("demo", "--only", "a vulnerable image", "--report", tmp_path / "report.html")
     page = (tmp_path / "report.html").read_text(encoding="ascii")
-    assert ("run your pipeline again.<" in page, "for an OpenVEX statement" in page) == (True, True)
+    assert (f"{Kind.VULNERABILITY.definition.step}.<" in page, "for an OpenVEX statement" in page) == (True, True)
 
 
 async def test_a_problem_has_its_own_first_step_after_the_replacement_of_the_image(world: World) -> None:
@@ -268,7 +269,7 @@ async def test_a_problem_has_its_own_first_step_after_the_replacement_of_the_ima
     world.start("bad")
     (reported,) = (await world.report())["workloads"]
     packages, attestation = (problem["firstStep"] for problem in reported["images"][0]["problems"])
-    assert packages == "remove or update the affected packages, and run your pipeline again"
+    assert packages == Kind.PACKAGE.definition.step
     assert attestation == f'{packages}; the new image needs an attestation by "release"'
 
 

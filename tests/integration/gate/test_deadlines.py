@@ -3,9 +3,11 @@
 import math
 import os
 import random
+import re
 from collections.abc import Sequence
 from functools import partial
 from itertools import product
+from pathlib import Path
 from typing import Final
 
 import pytest
@@ -14,6 +16,7 @@ from controller.base.errors import Code
 from controller.base.settings import Limits, Settings
 from controller.gate.decision.report import Deadline, DeadlineCause, Report, Verdict
 from controller.messages import deadlines
+from controller.output.deadline_tables import deadline_tables
 from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.compile.effect import Effect
@@ -27,6 +30,7 @@ from tests.support.drivers.gates import START, policy
 from tests.support.scenes.deadlines import DAY, HOUR, OTHER, RELEASE, WINDOW, World, ignoring
 from tests.support.signers.keys import signing_key
 from tests.support.signers.sigstore import written
+from tests.support.snapshots import Snapshots
 
 WARN_BEFORE: Final = Settings().warn_before
 
@@ -276,6 +280,17 @@ async def test_a_condition_on_the_request_makes_the_refusal_uncertain(world: Wor
     world.require_signature(3)
     world.documents[-1].value["spec"]["match"]["matchConditions"] = [{"name": "people", "expression": expression}]
     assert deadlines.of_image(await world.report()).startswith(f"it {verb} be refused from")
+
+
+async def test_the_manual_shows_the_real_cause_and_step(world: World, snapshots: Snapshots) -> None:
+    world.require("vulnerabilities", WINDOW)
+    world.scan(2)
+    world.scan(1, "CVE-2026-1234")
+    announced = deadlines.announcements("shop", "Deployment/web", "", [await world.report()])
+    (table,) = deadline_tables(deadlines.grouped(announced))
+    page = Path(__file__).parents[3] / "docs/reference/deadlines.md"
+    before, after = re.split(r"(?<=\$ kubectl sigward status --failing\n).*\n.*\n", page.read_text(encoding="utf-8"))
+    snapshots.assert_file(page, f"{before}{table.title}\n  {table.remark}\n{after}")
 
 
 async def test_the_deadline_of_an_exception_names_the_vulnerability_that_it_waives(world: World) -> None:

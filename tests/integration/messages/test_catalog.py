@@ -1,6 +1,5 @@
-"""`catalog.md` has the webhook's response for every row of the table of advice. `SIGWARD_SNAPSHOTS=write` renews it."""
+"""`catalog.md` has the webhook's response for every row of the table of advice. `make generate` renews it."""
 
-import os
 import re
 from pathlib import Path
 from statistics import median
@@ -14,6 +13,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.lookaside import LookasideServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.pki import Responder
+from tests.support.snapshots import Snapshots
 from tests.support.tables.advice.follower import faults_of_advice
 from tests.support.tables.advice.outputs import fixed
 from tests.support.tables.advice.scenario import AdviceRow, Scenario
@@ -48,7 +48,7 @@ async def answers(row: AdviceRow, folder: Path, kinds: set[Kind]) -> list[tuple[
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("without_lag")
-async def test_the_catalog_is_current_and_has_every_kind(tmp_path: Path) -> None:
+async def test_the_catalog_is_current_and_has_every_kind(tmp_path: Path, snapshots: Snapshots) -> None:
     kinds: set[Kind] = set()
     parts = [HEAD]
     for row in ROWS:
@@ -58,9 +58,7 @@ async def test_the_catalog_is_current_and_has_every_kind(tmp_path: Path) -> None
             parts.append("".join(f"    {fixed(line)}\n" for line in lines))
             for line in lines:
                 assert not line.startswith("Warning: ") or re.fullmatch(rf"Warning: (?=Sigward).{{1,{MAX_WARNING}}}", line)
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        CATALOG.write_text("\n".join(parts), encoding="utf-8")
-    assert "\n".join(parts) == CATALOG.read_text(encoding="utf-8"), __doc__
+    snapshots.assert_file(CATALOG, "\n".join(parts))
     assert set(Kind) - kinds == set()
 
 

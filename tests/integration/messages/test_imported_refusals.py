@@ -1,6 +1,5 @@
-"""`imported.md` has the refusals under the output of each importer. `SIGWARD_SNAPSHOTS=write` renews it."""
+"""`imported.md` has the refusals under the output of each importer. `make generate` renews it."""
 
-import os
 import re
 import time
 from pathlib import Path
@@ -14,6 +13,7 @@ from tests.support.builders.migration import CASES, OPTED_IN, Signers
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.advice import scenario as scenario  # noqa: PLC0414 - a fixture
 from tests.support.signers.keys import signing_key
+from tests.support.snapshots import Snapshots
 from tests.support.tables.advice.follower import faults_of_advice, follow, keys_by_authority, open_causes
 from tests.support.tables.advice.outputs import fixed
 from tests.support.tables.advice.scenario import Scenario
@@ -37,7 +37,7 @@ def refusing_messages(documents: list[Any]) -> set[str]:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("without_lag")
-async def test_imported_refusals_are_current_and_their_steps_work(scenario: Scenario) -> None:
+async def test_imported_refusals_are_current_and_their_steps_work(scenario: Scenario, snapshots: Snapshots) -> None:
     world, keys = Signers(scenario.registry.host, scenario.folder), [signing_key(name) for name in ("alice", "bob")]
     scenario.spec["match"] = {"images": ["other.example/*"]}
     parts, tools, followed = [HEAD], set[str](), 0
@@ -67,8 +67,6 @@ async def test_imported_refusals_are_current_and_their_steps_work(scenario: Scen
                 await scenario.ask()
                 assert causes & open_causes(scenario.reports) == set(), case
                 followed += 1
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        SNAPSHOT.write_text("\n".join(parts), encoding="utf-8")
-    assert "\n".join(parts) == SNAPSHOT.read_text(encoding="utf-8"), __doc__
+    snapshots.assert_file(SNAPSHOT, "\n".join(parts))
     assert (tools, shown) == ({case.tool for case in CASES}, written)
     assert followed

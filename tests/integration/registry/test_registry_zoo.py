@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import os
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -31,6 +30,7 @@ from tests.support.servers.zoo import ZooRegistry
 from tests.support.servers.zoo_failures import FAILURES, HARBOR_DATABASE, Failure
 from tests.support.servers.zoo_profiles import HARBOR, PROFILES, Oddity, Profile
 from tests.support.signers.keys import signing_key
+from tests.support.snapshots import Snapshots
 
 PAGE = Path(__file__).parents[3] / "docs/reference/registries.md"
 KEY = signing_key("release")
@@ -179,7 +179,7 @@ def _with_table(page: str, head: tuple[str, ...], rows: Iterable[tuple[str, ...]
     return before + table(head, rows) + "\n" + rest.partition("\n\n")[2]
 
 
-def test_the_page_has_the_tables() -> None:
+def test_the_page_has_the_tables(snapshots: Snapshots) -> None:
     head = (
         "product",
         "responses",
@@ -192,6 +192,4 @@ def test_the_page_has_the_tables() -> None:
     page = _with_table(PAGE.read_text(encoding="utf-8"), head, map(_row, PROFILES))
     rows = [_failure_row(product, failure) for product, failures in FAILURES.items() for failure in failures]
     page = _with_table(page, ("product", "state", "the registry responds", "Sigward sees", "source"), rows)
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        PAGE.write_text(page, encoding="utf-8")
-    assert PAGE.read_text(encoding="utf-8") == page
+    snapshots.assert_file(PAGE, page)

@@ -1,10 +1,9 @@
 """Everything that the chart renders for some sets of values, compared with reviewed snapshots.
 
 A change of the chart shows in these files. Except for the defaults, they hold only the templates that differ.
-`make chart` writes them again. Review the differences before you commit them.
+`make generate` writes them again. Review the differences before you commit them.
 """
 
-import os
 from pathlib import Path
 from typing import Final
 
@@ -13,9 +12,9 @@ import pytest
 from controller import __version__
 from tests.support.drivers import chart
 from tests.support.scenes.chart import SETS
+from tests.support.snapshots import Snapshots
 
 _SNAPSHOTS: Final = Path(__file__).parent / "snapshots"
-_WRITE: Final = os.environ.get("SIGWARD_SNAPSHOTS") == "write"
 _UNSEEN: Final = frozenset({"crds.yaml", "monitoring.yaml"})
 """Templates that only contain files of the chart."""
 
@@ -29,14 +28,11 @@ def templates(name: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("name", SETS)
-def test_the_rendered_chart_equals_its_snapshot(name: str) -> None:
+def test_the_rendered_chart_equals_its_snapshot(name: str, snapshots: Snapshots) -> None:
     made, usual = templates(name), templates("defaults") if name != "defaults" else {}
     shown = [f"# {path}\n{body}\n" for path, body in made.items() if body != usual.get(path)]
     text = "\n".join(shown + [f"# not: {path}\n" for path in usual if path not in made])
-    path = _SNAPSHOTS / f"{name}.yaml"
-    if _WRITE:
-        path.write_text(text, encoding="utf-8")
-    assert path.read_text(encoding="utf-8") == text, "what is rendered changed: make chart, and look at the difference"
+    snapshots.assert_file(_SNAPSHOTS / f"{name}.yaml", text)
 
 
 def test_each_snapshot_belongs_to_a_set_of_values() -> None:

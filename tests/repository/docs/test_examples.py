@@ -1,11 +1,10 @@
 """policies/: every example admits and denies images offline, for the reasons that its tests name.
 
-`refusals.md` has the reviewed messages of the refusals. `SIGWARD_SNAPSHOTS=write` writes the file
+`refusals.md` has the reviewed messages of the refusals. `make generate` writes the file
 again: review the difference before you commit it.
 """
 
 import asyncio
-import os
 import re
 import shutil
 import time
@@ -30,6 +29,7 @@ from controller.webhook import response as refusal
 from scripts.examples import EXAMPLES, ExampleBuilder, make, replaced
 from tests.support.builders.policies import LIMITS
 from tests.support.drivers.commandline import sigward
+from tests.support.snapshots import Snapshots
 from tests.support.tables.advice.follower import faults_of_advice, follow, keys_by_authority, open_causes
 
 pytestmark = pytest.mark.slow
@@ -42,7 +42,6 @@ ENDS_BY_NATURE = {"exception-expired", "missing-warns"}
 CENTURY = 100 * 365 * 86400
 
 SNAPSHOT = Path(__file__).parent / "refusals.md"
-WRITE = os.environ.get("SIGWARD_SNAPSHOTS") == "write"
 SHAPE = re.compile(
     r"Sigward refused \S+@sha256:[0-9a-f]{64} \(container web\):\n"
     r"(- .+\n)+"
@@ -122,14 +121,12 @@ def answered(ran: Run) -> Iterator[tuple[str, ReviewResponse]]:
             yield f"## {one.file.parent.parent.name}: {one.case.name}", refusal.build_response(reports, refusal_ttl=20)
 
 
-def test_every_refusal_equals_its_reviewed_text(ran: Run) -> None:
+def test_every_refusal_equals_its_reviewed_text(ran: Run, snapshots: Snapshots) -> None:
     parts = [HEAD]
     for title, response in answered(ran):
         lines = response.message.splitlines() + [f"Warning: {text}" for text in response.warnings]
         parts.append("\n".join([title, "", *(f"    {line}" for line in lines), ""]))
-    if WRITE:
-        SNAPSHOT.write_text("\n".join(parts), encoding="utf-8")
-    assert "\n".join(parts) == SNAPSHOT.read_text(encoding="utf-8"), __doc__
+    snapshots.assert_file(SNAPSHOT, "\n".join(parts))
 
 
 def test_every_refusal_has_the_usual_form_and_length(ran: Run) -> None:

@@ -16,6 +16,7 @@ from controller.policy.compile import Roots, compile_policy
 from tests.support.builders.policies import LIMITS
 from tests.support.signers.keyless import trust_root_of
 from tests.support.signers.sigstore import PrivateSigstore
+from tests.support.snapshots import RENEW
 
 ROOT = Path(__file__).parents[3].resolve()
 DOCS, CHART = ROOT / "docs", ROOT / "charts" / "sigward"
@@ -162,7 +163,7 @@ def test_the_reference_has_the_text_of_each_refusal_of_the_example_policies() ->
 
 
 def test_the_readme_of_the_chart_has_its_values() -> None:
-    assert text(CHART / "README.md") == readme(), "make chart"
+    assert text(CHART / "README.md") == readme(), RENEW
     assert '| `webhook.failurePolicy` | `"Fail"` | What the API server does' in readme()
 
 

@@ -26,6 +26,7 @@ from tests.support.builders.evidence import signature
 from tests.support.builders.policies import LIMITS, authority_for, policy_document, reason_codes, spec, verdict
 from tests.support.drivers.commandline import run
 from tests.support.signers.keys import signing_key
+from tests.support.snapshots import RENEW
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = sorted(path.parent for path in (ROOT / "policies").glob("*/policy.yaml"))
@@ -35,7 +36,7 @@ REFERENCE = ("policy.md", "sbom.md", "provenance.md", "vulnerabilities.md")
 @pytest.mark.slow
 def test_the_field_tables_match_the_models() -> None:
     text = (ROOT / "docs/reference/policy.md").read_text(encoding="utf-8")
-    assert text.endswith(policy_tables()), "make docs"
+    assert text.endswith(policy_tables()), RENEW
     assert field_tables.tables() in text
     for pattern, level in LEVELS:
         assert f"| `{pattern.text}` | {level} |" in text
@@ -43,10 +44,10 @@ def test_the_field_tables_match_the_models() -> None:
 
 def test_the_settings_table_matches_the_models() -> None:
     text = (ROOT / "docs/reference/settings.md").read_text(encoding="utf-8")
-    assert text.endswith(field_tables.settings_table()), "make docs"
+    assert text.endswith(field_tables.settings_table()), RENEW
     text += (ROOT / "docs/reference/limits.md").read_text(encoding="utf-8")
     listed = {line.split("`")[1] for line in text.splitlines() if line.startswith("| `")}
-    assert listed == {row.path for row in field_tables.rows(Settings)}
+    assert listed == {row.path for row in field_tables.rows(Settings)}, RENEW
     assert {row.description[-1:] for row in field_tables.rows(Settings)} <= {".", ""}
 
 
@@ -54,7 +55,7 @@ def test_the_settings_table_matches_the_models() -> None:
 def test_sigward_docs_finds_a_page_that_differs_from_the_code(tmp_path: Path) -> None:
     for name in PAGES:
         (tmp_path / name).write_text((ROOT / "docs/reference" / name).read_text(encoding="utf-8"), encoding="utf-8")
-    assert run("docs", "--check", tmp_path).code == 0
+    assert run("docs", "--check", tmp_path).code == 0, RENEW
     page = tmp_path / "lint.md"
     page.write_text(page.read_text(encoding="utf-8").replace("| `wide-issuer` |", "| `wide` |"), encoding="utf-8")
     ran = run("docs", "--check", tmp_path)

@@ -1,6 +1,6 @@
 """docs/tutorial/quickstart.md describes the steps of `make cluster`. `tests/nodes` runs it.
 
-`SIGWARD_SNAPSHOTS=write` writes the current refusal into the page.
+`make generate` writes the current refusal into the page.
 """
 
 import asyncio
@@ -30,6 +30,7 @@ from tests.support.drivers.gates import local
 from tests.support.drivers.webhook import Webhook
 from tests.support.environment import of_the_user
 from tests.support.signers.keys import signing_key
+from tests.support.snapshots import Snapshots
 
 ROOT = Path(__file__).parents[3]
 GUIDE = (ROOT / "docs/tutorial/quickstart.md").read_text(encoding="utf-8")
@@ -137,7 +138,7 @@ async def test_the_command_notices_when_the_registry_responds() -> None:
     assert not kind.responds(host)
 
 
-async def test_the_guide_shows_the_real_refusal(tmp_path: Path, registry: EmbeddedRegistry) -> None:
+async def test_the_guide_shows_the_real_refusal(tmp_path: Path, registry: EmbeddedRegistry, snapshots: Snapshots) -> None:
     policy = quickstart.POLICY.read_text(encoding="utf-8").replace(page.REGISTRY, registry.host)
     keys = config_map("keys", quickstart.NAMESPACE, **{"cosign.pub": signing_key("me").public_pem})
     container = {"name": "unsigned", "image": str(ImageBuilder(registry).image("shop/unsigned", "1").reference)}
@@ -145,9 +146,7 @@ async def test_the_guide_shows_the_real_refusal(tmp_path: Path, registry: Embedd
     async with Webhook(tmp_path, {"policy": policy, "keys": dict(keys.value)}, local(registry.host)) as webhook:
         message = (await webhook.validate(request)).message
     real = page.as_shown(f"error: failed to create deployment: {quickstart.DENIED}: {message}", registry.host)
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        page.PATH.write_text(GUIDE.replace(page.blocks("text")[0], real), encoding="utf-8")
-    assert page.blocks("text") == [real]
+    snapshots.assert_block(page.PATH, "text", real)
 
 
 def test_the_command_builds_the_image_that_the_chart_runs() -> None:

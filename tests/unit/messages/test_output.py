@@ -23,7 +23,7 @@ def written(document: output_schema.Document) -> dict[str, Any]:
 
 
 def test_the_published_schema_matches_the_models() -> None:
-    assert output_schema.schema() == SCHEMA, "run `make docs`, and add a line to docs/reference/output.md"
+    assert output_schema.schema() == SCHEMA, "run `make generate`, and add a line to docs/reference/output.md"
 
 
 @pytest.mark.parametrize("kind", ["Verification", "Batch", "Tree", "Demo", "Error"])

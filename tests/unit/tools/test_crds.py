@@ -16,6 +16,7 @@ from controller.policy.api.field_types import Age, DigestText, Time
 from controller.tools.crds import DEFINITIONS, HEAD, Definition
 from controller.tools.crds.history import HISTORY
 from controller.tools.crds.structural import structural
+from tests.support.snapshots import RENEW
 from tests.support.tables.policy_specs import SPEC_FIELDS
 
 ROOT = Path(__file__).parents[3]
@@ -259,7 +260,7 @@ def test_the_text_is_small_reproducible_and_committed(definition: Definition) ->
     assert text == definition.text()
     assert text.startswith(HEAD)
     assert not re.search(r"[:-] [&*]id\d", text), "no YAML anchors"
-    assert (WRITTEN / definition.file_name).read_text(encoding="utf-8") == text, "run make crds"
+    assert (WRITTEN / definition.file_name).read_text(encoding="utf-8") == text, RENEW
 
 
 @pytest.mark.slow

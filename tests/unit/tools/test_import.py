@@ -1,10 +1,9 @@
-"""`sigward import`: input, notes and patterns. `SIGWARD_SNAPSHOTS=write` writes the table of verdicts in docs/."""
+"""`sigward import`: input, notes and patterns. `make generate` writes the table of verdicts in docs/."""
 
 import base64
 import copy
 import itertools
 import json
-import os
 import re
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
@@ -24,6 +23,7 @@ from controller.verify.authorities.identity import IdentityPattern
 from tests.support.builders.migration import CASES, MigrationCase, Signers
 from tests.support.drivers.commandline import CommandResult, run
 from tests.support.signers.keys import private_pem, signing_key
+from tests.support.snapshots import Snapshots
 
 _STRICTNESS = ("Allow", "Audit", "Warn", "Deny")
 _TITLES = {
@@ -78,7 +78,7 @@ def test_no_verdict_is_laxer_than_that_of_the_tool() -> None:
         assert verdicts == sorted(verdicts, key=_STRICTNESS.index)
 
 
-def test_the_table_of_verdicts_is_up_to_date() -> None:
+def test_the_table_of_verdicts_is_up_to_date(snapshots: Snapshots) -> None:
     page, marker = Path("tests/data/migration/verdicts.md"), "<!-- generated from tests/data/migration -->\n"
     lines = []
     for tool, cases in itertools.groupby(CASES, lambda case: case.tool):
@@ -91,9 +91,7 @@ def test_the_table_of_verdicts_is_up_to_date() -> None:
                 theirs, _, ours = verdicts.partition(" ")
                 lines.append(f"| {'' if number else name} | `{image}` | {theirs} | {f'**{ours}**' if ours else theirs} |")
     expected = page.read_text(encoding="utf-8").partition(marker)[0] + marker + "\n".join(lines) + "\n"
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        page.write_text(expected, encoding="utf-8")
-    assert page.read_text(encoding="utf-8") == expected
+    snapshots.assert_file(page, expected)
 
 
 @pytest.mark.slow

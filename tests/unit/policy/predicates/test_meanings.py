@@ -1,9 +1,8 @@
 """Every row of the table of meanings in its README is true.
 
-`SIGWARD_SNAPSHOTS=write` writes the table from `tests/support/tables/document_members/`.
+`make generate` writes the table from `tests/support/tables/document_members/`.
 """
 
-import os
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,6 +14,7 @@ from tests.support.builders.policies import policy_document, reason_codes, spec,
 from tests.support.signers import sigstore
 from tests.support.signers.authorities import ISSUER, SUBJECT
 from tests.support.signers.keys import signing_key
+from tests.support.snapshots import Snapshots
 from tests.support.tables.document_members import licenses, packages, provenance, scankinds, spellings, vulnerabilities
 from tests.support.tables.document_members.row import Row
 
@@ -55,14 +55,12 @@ def test_row_is_true(row: Row) -> None:
     assert codes(row, row.without) == ({row.without_code} if row.without_code else set())
 
 
-def test_the_page_has_the_table() -> None:
+def test_the_page_has_the_table(snapshots: Snapshots) -> None:
     lines = [(f"`{row.field}`", row.tool, row.member, f"[{row.meaning}]({row.link})", row.absent) for row in ROWS]
     written = table(("field", "tool", "member", "meaning", "if absent or unknown"), lines)
     before, heading, rest = PAGE.read_text(encoding="utf-8").partition(HEADING)
     introduction, first, _ = rest.partition("| field |")
     page = f"{before}{heading}{introduction}{written}"
-    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        PAGE.write_text(page, encoding="utf-8")
     assert heading
     assert first
-    assert PAGE.read_text(encoding="utf-8") == page
+    snapshots.assert_file(PAGE, page)
