@@ -93,7 +93,7 @@ class Publisher:
         options = [f"--artifact-type={artifact_type}", "--format=go-template={{.reference}}"]
         if self._registry.push.startswith("127.0.0.1:"):  # kind's registry has no TLS, which oras assumes only of localhost
             options.append("--plain-http")
-        push = (program("oras"), "push", *options, f"{self._registry.push}/{path}", file.name)
+        push = (str(program("oras")), "push", *options, f"{self._registry.push}/{path}", file.name)
         source = self._shell.run("sh", "-c", 'cd "$0" && exec "$@"', file.parent, *push)  # oras takes a relative path
         return Image(f"{self._registry.pull}/{path}", source, source.partition("@")[2], greeting="")
 

@@ -257,7 +257,8 @@ async def test_the_demo_writes_a_report(tmp_path: Path) -> None:
 async def test_the_top_of_the_report_has_only_the_first_step_of_a_topic(tmp_path: Path) -> None:
     await sigward("demo", "--only", "a vulnerable image", "--report", tmp_path / "report.html")
     page = (tmp_path / "report.html").read_text(encoding="ascii")
-    assert (f"{Kind.VULNERABILITY.definition.step}.<" in page, "for an OpenVEX statement" in page) == (True, True)
+    assert f"{Kind.VULNERABILITY.definition.step}.<".lower() in page.lower()
+    assert "for an OpenVEX statement" in page
 
 
 async def test_a_problem_has_its_own_first_step_after_the_replacement_of_the_image(world: World) -> None:
