@@ -4,6 +4,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Any
 
 from tests.e2e.objects import SENT
 from tests.e2e.processes import free_port, running
@@ -22,8 +23,8 @@ class Fresh(Installation):
     namespace: str = ""
     crds: bool = False
 
-    def install(self, *flags: str) -> None:
-        """`helm install` with additional flags."""
+    def install(self, *flags: str, **more_values: Any) -> None:
+        """`helm install` with additional flags and values."""
         in_namespace = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [self.namespace]}
         self.values = {
             "nameOverride": self.name,
@@ -31,6 +32,7 @@ class Fresh(Installation):
             "webhook": {"namespaceSelector": {"matchExpressions": [in_namespace]}, "customKinds": SENT},
             "crds": {"install": self.crds},
             **(NO_CHECK if (self.chart / "templates" / "check.yaml").exists() else {}),
+            **more_values,
         }
         self.cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name}})
         self.helm.install(self.chart, self.values, *flags)
