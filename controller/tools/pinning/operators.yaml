@@ -1,6 +1,6 @@
 # Operators that compare the image of a live Pod with the name that they wrote. `operators.py` describes the fields.
 # The entries come from the operators' source code and bug reports. Only CloudNativePG was run with Sigward, and the list is incomplete.
-# After a change, run `make docs`, which writes the table in docs/explanation/pinning.md.
+# After a change, run `make generate`, which writes the table in docs/explanation/pinning.md.
 
 - name: CloudNativePG
   repositories: [cloudnative-pg/postgresql, cloudnative-pg/postgis, cloudnative-pg/cloudnative-pg]

@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-fbf73b0c
+  name: sigward-check-9e7080d1
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check

@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-44c27614
+  name: gate-check-a37a41bf
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check

@@ -100,7 +100,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-0761a6c7
+  name: sigward-check-c8dec6f7
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check
