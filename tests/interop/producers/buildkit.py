@@ -101,7 +101,11 @@ class BuildKit:
         for loader in Path("/").glob("lib*/ld-linux*"):  # conda-forge's Syft needs it, but no library
             (context / loader.parent.name).mkdir(exist_ok=True)
             shutil.copy(loader, context / loader.parent.name)
-        self._push("generator", ",compression=uncompressed", f"--local=context={context}", f"--local=dockerfile={context}")
+        self.build_directory("generator", context)
+
+    def build_directory(self, path: str, context: Path) -> str:
+        """Build the Dockerfile in a directory, and push it. Return its name with its digest."""
+        return self._push(path, ",compression=uncompressed", f"--local=context={context}", f"--local=dockerfile={context}")
 
     def _push(self, path: str, output: str, *flags: str) -> str:
         name, result = f"{self.registry}/{path}", self.folder / "result.json"
