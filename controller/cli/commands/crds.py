@@ -72,7 +72,7 @@ def _check(folder: Path, obsolete: list[Path], definitions: tuple[Definition, ..
         if not file_status.exists(path):
             differences.append(f"{path}: is missing")
         elif path.read_text(encoding="utf-8") != definition.text():
-            differences.append(f"{path}: differs from this version; run make crds")
+            differences.append(f"{path}: differs from this version; run make generate")
     for line in differences:
         note(line)
     return exit_codes.REFUSED if differences else exit_codes.PASS

@@ -73,6 +73,6 @@ def run(arguments: argparse.Namespace) -> int:
             if arguments.write:
                 path.write_text(after, encoding="utf-8")
             elif before != after:
-                note(f"{path}: differs from the code; run make docs")
+                note(f"{path}: differs from the code; run make generate")
                 code = exit_codes.REFUSED
     return code
