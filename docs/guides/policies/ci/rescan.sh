@@ -63,7 +63,8 @@ prune() {
   errors=$((errors + $(count '.. | objects | select(.severity == "Error" or .result == "Error")')))
   warnings=$((warnings + $(count '.. | objects | select(.severity == "Warning")')))
   ((status == 0 || errors > before)) ||
-    fail "sigward prune has failed. $(result '.reason | "\(.message) (expected: \(.expected); found: \(.found))"')"
+    fail "sigward prune has failed: $(result '.reason |
+      [.message, "expected " + .expected, "found " + .found] - ["expected ", "found "] | join("; ")')"
 }
 
 # 1. List the images, and ask which of them need scans.
