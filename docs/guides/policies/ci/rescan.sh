@@ -12,7 +12,7 @@ SIGWARD_NAMESPACE=${SIGWARD_NAMESPACE:-sigward-system}
 STEP_TIMEOUT=${STEP_TIMEOUT:-15m} # for each call of kubectl, Trivy and cosign
 export COSIGN_REPOSITORY TRIVY_TIMEOUT=${TRIVY_TIMEOUT:-24h} # Trivy's default would end a scan before STEP_TIMEOUT
 
-set -uo pipefail
+set -fuo pipefail
 [[ $PREFIX == */ ]] || { echo "error: PREFIX must end with a slash, or it would match other registries and teams" >&2; exit 2; }
 started=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 work=$(mktemp -d) || exit
@@ -53,9 +53,10 @@ attestation_format() {
   case $bundles in [1tT]*) echo bundles ;; *) echo tags ;; esac
 }
 
-# Runs `sigward prune` for all clusters, and counts the problems that it has printed.
 result() { jq -r "$1" "$work/result.json"; }
 count() { result "$1 | 1" | wc -l; }
+
+# Runs `sigward prune` for all clusters, and counts the problems that it has printed.
 prune() {
   local before=$errors context status=0
   for context in $CONTEXTS; do set -- "$@" "--cluster=$context"; done
@@ -69,18 +70,18 @@ prune() {
 
 # 1. List the images, and ask which of them need scans.
 flags=("--plan=$(attestation_format "$@")" "--tags-beside-images=$TAGS_BESIDE_IMAGES")
-tr -d '\r' <<< "$EXTRA_IMAGES" | xargs -r -n 1 > "$work/all"
+tr -d '\r' <<< "$EXTRA_IMAGES" | xargs -r -n 1 > "$work/extra"
 while read -r image; do
   [[ $image == "$PREFIX"* ]] || fail "$image in EXTRA_IMAGES does not start with $PREFIX"
   flags+=("--always=$image")
-done < "$work/all"
+done < "$work/extra"
 for context in ${CONTEXTS:-""}; do
   workload_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot list the workloads of ${context:-the cluster}"
   admitted_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot read the audit log of ${context:-the cluster}"
 done
 # Tenants write these names, and a control character could hide a second one.
-LC_ALL=C grep -axE '[[:graph:]]{1,600}' "$work/all" | jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' |
-  sort -u > "$work/images"
+LC_ALL=C grep -axE '[[:graph:]]{1,600}' "$work/all" | cat - "$work/extra" |
+  jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' | sort -u > "$work/images"
 [ -s "$work/images" ] || { fail "found no image that starts with $PREFIX"; finish; }
 prune "${flags[@]}" < "$work/images"
 skipped=$(count '.plan | .notNeeded[]?, .notFound[]?')
