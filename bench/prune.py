@@ -10,11 +10,13 @@ import random
 import resource
 import sys
 import tempfile
+from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from bench.processes import peak_memory
+from bench.table import Row, print_table
 from controller.policy.api.predicate_types import VULN
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
@@ -97,8 +99,7 @@ async def _measure(scene: Scanned, folder: Path, calls: list[list[str]], images:
     return Cost((_cpu_of_children() - before) / len(images), len(scene.registry.requests) / len(images), memory)
 
 
-async def main(folder: Path, count: int) -> bool:
-    """Print the costs, and return whether the goals are met."""
+async def _rows(folder: Path, count: int) -> AsyncIterator[Row]:
     async with FaultyRegistry() as registry:
         scene, tenth = Scanned(registry), max(count // 10, 1)
         equal = {1.0: _report(scene, 1), 0.0: _report(scene, 0)}
@@ -117,17 +118,18 @@ async def main(folder: Path, count: int) -> bool:
         f"the job, {tenth} images whose findings change every night": busy,
     }
     for name, cost in rows.items():
-        print(f"{name}: {cost.cpu * 1000:.0f} ms and {cost.requests:.0f} requests for each, {cost.memory:.0f} MiB")
+        yield Row(
+            name, f"{cost.cpu * 1000:.0f} ms and {cost.requests:.0f} requests for each, {cost.memory:.0f} MiB", "", None
+        )
     goals = {
         "requests for each image": (many.requests, _REQUESTS),
         "CPU time against pruning alone": (many.cpu / alone.cpu, _CPU_FACTOR),
         "growth of memory": (many.memory / few.memory, _MEMORY_GROWTH),
     }
     for name, (value, goal) in goals.items():
-        print(f"{name}: {value:.2f} (goal: at most {goal})")
-    return all(value <= goal for value, goal in goals.values())
+        yield Row(name, f"{value:.2f}", f"<= {goal}", value <= goal)
 
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as temporary:
-        sys.exit(0 if asyncio.run(main(Path(temporary), int(sys.argv[1]) if sys.argv[1:] else _IMAGES)) else 1)
+        sys.exit(asyncio.run(print_table(_rows(Path(temporary), int(sys.argv[1]) if sys.argv[1:] else _IMAGES))))

@@ -29,6 +29,7 @@ MEASUREMENTS: Final = {
     "operator_size": "_rows",
     "outage": "_rows",
     "pauses": "rows",
+    "prune": "_rows",
     "replicas": "rows",
     "report_page": "_rows",
     "saturated": "_rows",
