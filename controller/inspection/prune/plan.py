@@ -9,6 +9,7 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.wording import first_few
 from controller.inspection.prune.images import Pruner
 from controller.inspection.prune.job import Job
+from controller.inspection.prune.requirements import ScanRequirement
 from controller.inspection.prune.trust import find_trust
 from controller.json_models.prune_models import JobProblem, ScanPlan
 
@@ -36,7 +37,7 @@ class Planner:
         ordered = sorted(images, key=lambda each: each not in self._job.always)
         needed = [each for image in ordered if (each := await self._look_up(image))]
         if not needed and all(each.severity == "Warning" for each in self._problems):
-            why = "no policy reads their scans" if self._plan.not_needed else "they were not found"
+            why = "no policy reads their scans" if self._plan.not_needed else "they were not found, or cannot be read"
             self._problems.append(JobProblem("Error", f"none of the images needs a scan: {why}"))
         refused = await self._check_storage(needed)
         needed = [each for each in needed if (self._job.repository or each.repository) not in refused]
@@ -45,11 +46,12 @@ class Planner:
         return self._plan, self._problems
 
     async def _look_up(self, image: str) -> _Needed | None:
-        """Return the image if it needs scans. An invalid name in a workload is only a warning, because it cannot run."""
-        is_required = image in self._job.always
+        """Return the image if it needs scans. A tenant's invalid name or unenforced policy only causes a warning."""
+        is_listed = image in self._job.always
+        requirements: Sequence[ScanRequirement] = ()
         try:
             reference = Reference.parse(image)
-            is_required |= not self._may_skip or bool(find_trust(self._pruner.clusters, reference, self._job).requirements)
+            requirements = find_trust(self._pruner.clusters, reference, self._job).requirements
             manifest = await self._pruner.find_manifest(reference)
             if isinstance(manifest, Reason):
                 self._plan.not_found.append(image)
@@ -58,12 +60,13 @@ class Planner:
             if (pinned := Reference(repository, digest=digest)) in self._seen:
                 return None
             self._seen.add(pinned)
-            if not is_required and not await self._may_have_trusted_scan(pinned):
+            if self._may_skip and not is_listed and not requirements and not await self._may_have_trusted_scan(pinned):
                 self._plan.not_needed.append(image)
                 return None
             platforms = (await self._pruner.list_platforms(repository, manifest)).values()
         except SigwardError as error:
-            self._problems.append(JobProblem("Error" if is_required else "Warning", str(error.reason), image))
+            is_error = is_listed or any(each.task.policy.is_cluster or each.can_fail_job for each in requirements)
+            self._problems.append(JobProblem("Error" if is_error else "Warning", str(error.reason), image))
             return None
         name = image if reference.digest else f"{image}@{digest}"
         return _Needed(name, repository, digest, tuple(f"{repository}@{each}" for each in platforms))
@@ -80,7 +83,8 @@ class Planner:
         if job.tags_beside_images == "allow":
             return set()
         refuses = job.tags_beside_images == "refuse"
-        targets = {each.repository: each.digest for each in needed if job.repository in {None, each.repository}}
+        with_images = {image.repository for image in self._seen}
+        targets = {target: each.digest for each in needed if (target := job.repository or each.repository) in with_images}
         for repository, digest in targets.items():
             try:
                 if not job.writes_bundles or not await self._pruner.source.has_referrers_api(repository, digest):
@@ -101,4 +105,4 @@ def _cleanup_problem(repositories: Sequence[str], *, is_refused: bool) -> JobPro
         "Either give the scans a repository of their own (first signatureRepositories in the policies, then "
         "COSIGN_REPOSITORY), or set TAGS_BESIDE_IMAGES=allow if no rule counts these manifests"
     )
-    return JobProblem("Error", f"{message}. These images are not scanned") if is_refused else JobProblem("Warning", message)
+    return JobProblem("Error", f"{message}. No scan is written there") if is_refused else JobProblem("Warning", message)

@@ -252,7 +252,10 @@ async def test_only_an_image_that_nobody_may_need_is_skipped(scene: Scanned, tmp
 async def test_an_image_that_needs_no_scan_cannot_fail_the_job(
     scene: Scanned, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    scene.policies = [scan_policy(match={"images": ["*/shop/**"]})]
+    scene.policies = [
+        scan_policy(match={"images": ["*/shop/**"]}),
+        scan_policy(mode="Audit", match={"images": ["*/secret"]}, **TENANT),
+    ]
     host, partial = scene.registry.host, ImageBuilder(scene.registry).index("tools/partial", "1")
     scene.registry.inject(faults.status(404), Kind.MANIFEST, path=str(partial.platforms[1].digest))
     scene.registry.inject(faults.status(403), path="secret")
@@ -262,6 +265,8 @@ async def test_an_image_that_needs_no_scan_cannot_fail_the_job(
     ran = await plan(scene, tmp_path, *flags, images=("-",))
     assert (ran.code, len(problems(ran)), len(ran.document["plan"]["platforms"])) == (0, 2, 1)
     assert (await plan(scene, tmp_path, images=(scene.image.reference, f"{host}/shop/secret:1"))).code == 1
+    beside_skipped = await plan(scene, tmp_path, *flags, f"--scans-in={partial.repository}", images=names[:2])
+    assert (beside_skipped.code, beside_skipped.document["plan"]["platforms"]) == (1, [])
 
 
 async def test_scans_for_an_unlisted_cluster_do_not_pile_up(scene: Scanned, tmp_path: Path) -> None:
