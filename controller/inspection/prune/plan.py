@@ -9,7 +9,6 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.wording import first_few
 from controller.inspection.prune.images import Pruner
 from controller.inspection.prune.job import Job
-from controller.inspection.prune.requirements import ScanRequirement
 from controller.inspection.prune.trust import find_trust
 from controller.json_models.prune_models import JobProblem, ScanPlan
 
@@ -47,11 +46,11 @@ class Planner:
 
     async def _look_up(self, image: str) -> _Needed | None:
         """Return the image if it needs scans. A tenant's invalid name or unenforced policy only causes a warning."""
-        is_listed = image in self._job.always
-        requirements: Sequence[ScanRequirement] = ()
+        is_listed = is_error = image in self._job.always
         try:
             reference = Reference.parse(image)
             requirements = find_trust(self._pruner.clusters, reference, self._job).requirements
+            is_error |= any(each.task.policy.is_cluster or each.can_fail_job for each in requirements)
             manifest = await self._pruner.find_manifest(reference)
             if isinstance(manifest, Reason):
                 self._plan.not_found.append(image)
@@ -65,7 +64,6 @@ class Planner:
                 return None
             platforms = (await self._pruner.list_platforms(repository, manifest)).values()
         except SigwardError as error:
-            is_error = is_listed or any(each.task.policy.is_cluster or each.can_fail_job for each in requirements)
             self._problems.append(JobProblem("Error" if is_error else "Warning", str(error.reason), image))
             return None
         name = image if reference.digest else f"{image}@{digest}"
