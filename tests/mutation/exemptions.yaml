@@ -284,3 +284,7 @@ controller/inspection/prune/scans.py:
   - function: _reduce
     checks: [scan_type is None]
     reason: There is no reader for another type, and `fail_closed` turns that error into the same refusal.
+controller/gate/decision/pinning.py:
+  - function: Pinning._may_match_only_when_pinned
+    checks: [not audit_policies]
+    reason: It only saves work. Without such policies, the loop below finds none, and the result is the same.

@@ -378,3 +378,19 @@ async def test_an_image_is_skipped_only_if_all_policies_are_known(
         each.faults["clustertrustpolicies"] = 403
     ran = await ask_both(scene, "--plan=bundles")
     assert (ran.code, len(ran.document["plan"]["images"])) == expected, ran.err
+
+
+async def test_every_reader_of_the_scans_repository_can_object(scene: Scanned, tmp_path: Path) -> None:
+    own = in_own_repository(scene.image)
+    scene.policies = [scan_policy(rule={"select": "Any"}, signatureRepositories=[str(own.repository)], **ELSEWHERE)]
+    scene.scan(20, on=own)
+    scene.scan(0, CVE, on=own)
+    await check(scene, tmp_path, "--scans-in", own.repository, "--older-than=15d")
+    assert len(scene.listed(own)) == 2
+
+
+async def test_the_scanner_of_other_images_keeps_its_scans(scene: Scanned, tmp_path: Path) -> None:
+    scene.policies.append(scan_policy("bank", **ELSEWHERE, **BY_OTHER))
+    for day, key in ((2, OTHER), (1, OTHER), (0, SCANNER)):
+        scene.scan(day, key=key)
+    assert (await check(scene, tmp_path), len(scene.listed())) == ([], 3)
