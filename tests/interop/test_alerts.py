@@ -9,24 +9,13 @@ from typing import NamedTuple
 import pytest
 import yaml
 
-from tests.interop.tools import environment
+from tests.interop.rule_tests import run_promtool
 from tests.support.drivers import chart
 
 pytestmark = pytest.mark.interop
 
 ALERTS = chart.CHART / "files" / "alerts.yaml"
 COUNTER = re.compile(r"sigward_\w+_(?:total|bucket)(?=[\[{])")
-SCENES = Path(__file__).with_name("alerts.yaml")
-
-
-def run_promtool(promtool: str, folder: Path, rules: str, scenes: str = "") -> "subprocess.CompletedProcess[str]":
-    (folder / "rules.yaml").write_text(rules, encoding="utf-8")
-    scenes = f"rule_files: [rules.yaml]\n{scenes or SCENES.read_text(encoding='utf-8')}"
-    (folder / "scenes.yaml").write_text(scenes, encoding="utf-8")
-    command = [promtool, "test", "rules", "scenes.yaml"]
-    return subprocess.run(
-        command, cwd=folder, env=environment(folder), capture_output=True, text=True, check=False, timeout=600
-    )
 
 
 def test_alerts_fire_exactly_when_expected(promtool: str, tmp_path: Path) -> None:

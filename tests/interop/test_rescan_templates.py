@@ -11,8 +11,8 @@ import yaml
 
 from tests.interop import tools
 from tests.interop.conftest import missing
+from tests.interop.rule_tests import run_promtool
 from tests.interop.scenes.nightly_job import TEMPLATES
-from tests.interop.test_alerts import run_promtool
 
 pytestmark = pytest.mark.interop
 
