@@ -240,7 +240,10 @@ def test_a_finding_neither_fails_the_job_nor_removes_the_passing_scan(night: Nig
     assert night.verdict() == "Warn"
 
     night.require(maxAge="1s")
-    assert "it is older than --older-than" in night.job(0, OLDER_THAN="1s")
+    night.program("cosign", f'"{tools.find(f"cosign{night.major}")}" "$@" --allow-http-registry && sleep 1')
+    output = night.job(1, OLDER_THAN="1s")
+    assert "it is older than --older-than" in output
+    assert "cannot use the new scan: it is too old" in output
     assert len(night.stored()) == 1
 
 
