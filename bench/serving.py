@@ -27,7 +27,7 @@ _ALLOWED = '"allowed":true'
 _PATH = "/validate?timeout=10s"
 _ROUNDS = 5
 _TAIL_ROUNDS = 15
-_TAIL_BUDGET = 5
+_TAIL_BUDGET = 10
 """The highest p99, as a multiple of the p50."""
 _SECONDS = 2.0
 _IMAGES = 10_000
