@@ -36,8 +36,8 @@ class Planner:
         ordered = sorted(images, key=lambda each: each not in self._job.always)
         needed = [each for image in ordered if (each := await self._look_up(image))]
         if not needed and all(each.severity == "Warning" for each in self._problems):
-            why = "no policy reads their scans" if self._plan.not_needed else "they were not found, or cannot be read"
-            self._problems.append(JobProblem("Error", f"none of the images needs a scan: {why}"))
+            message = "found no image to scan: each one needs no scan, is not in its registry, or cannot be read"
+            self._problems.append(JobProblem("Error", message))
         refused = await self._check_storage(needed)
         needed = [each for each in needed if (self._job.repository or each.repository) not in refused]
         self._plan.images.extend(each.name for each in needed)
@@ -100,7 +100,7 @@ def _cleanup_problem(repositories: Sequence[str], *, is_refused: bool) -> JobPro
     message = (
         f"scans {'would be' if is_refused else 'are'} stored under tags beside the images in {first_few(repositories)}. "
         "That adds manifests every night, so a cleanup rule that keeps the newest ones can delete a running image. "
-        "Either give the scans a repository of their own (first signatureRepositories in the policies, then "
-        "COSIGN_REPOSITORY), or set TAGS_BESIDE_IMAGES=allow if no rule counts these manifests"
+        "Either give the scans a repository of their own (COSIGN_REPOSITORY) with the steps in 'Scans in production' in "
+        "the manual, or set TAGS_BESIDE_IMAGES=allow if no rule counts these manifests"
     )
     return JobProblem("Error", f"{message}. No scan is written there") if is_refused else JobProblem("Warning", message)

@@ -246,7 +246,7 @@ async def test_only_an_image_that_nobody_may_need_is_skipped(scene: Scanned, tmp
         "notFound": [deleted],
     }
     (error,) = problems(await plan(scene, tmp_path, images=(own.reference,)))
-    assert "none of the images needs a scan" in error
+    assert "found no image to scan" in error
 
 
 async def test_an_image_that_needs_no_scan_cannot_fail_the_job(
