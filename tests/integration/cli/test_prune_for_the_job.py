@@ -351,6 +351,20 @@ async def test_every_cluster_can_object(scene: Scanned, clusters: tuple[ApiServe
     assert (ran.code, "cluster production: cannot read the policies" in ran.err, len(scene.listed())) == (3, True, 2)
 
 
+async def test_an_unreadable_cluster_keeps_the_only_scan_that_it_accepts(
+    scene: Scanned, clusters: tuple[ApiServer, ApiServer]
+) -> None:
+    retired = timed_authority("scanner") | {"keys": [{"pem": SCANNER.public_pem, "notAfter": scene.time(1)}]}
+    clusters[1].put("clustertrustpolicies", scan_policy(authorities=[retired]))
+    scene.scan(2)
+    scene.scan(0)
+    assert not (await ask_both(scene)).document["images"][0]["removals"]
+    clusters[1].faults["clustertrustpolicies"] = 403
+    ran = await ask_both(scene, "--delete")
+    assert (ran.code, len(scene.listed())) == (3, 2)
+    assert "no scan is removed" in ran.err
+
+
 @pytest.mark.parametrize(("mode", "severity"), [("Enforce", "error"), ("Audit", "warning")])
 async def test_every_cluster_must_trust_the_signer(
     scene: Scanned, clusters: tuple[ApiServer, ApiServer], mode: str, severity: str

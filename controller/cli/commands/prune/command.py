@@ -227,15 +227,18 @@ async def _prune_all(
     images: Sequence[str], policies: Policies, job: Job | None, arguments: argparse.Namespace
 ) -> list[PrunedImage]:
     """Prune one image after the other, because two names may share a platform. Print each result at once."""
-    older_than = arguments.older_than
+    older_than, deletes = arguments.older_than, arguments.delete
+    if deletes and policies.errors:
+        note("no scan is removed, because a cluster that could not be read may need it")
+        deletes = False
     if older_than is not None and policies.why_incomplete:
         note(f"--older-than does not apply, because {policies.why_incomplete}")
         older_than = None
     results = []
     async with _open(images, policies, job, arguments) as pruner:
         for number, image in enumerate(images, 1):
-            results.append(await pruner.prune(image, older_than, deletes=arguments.delete))
-            headline, *details = image_lines(results[-1], deletes=arguments.delete)
+            results.append(await pruner.prune(image, older_than, deletes=deletes))
+            headline, *details = image_lines(results[-1], deletes=deletes)
             _print((f"[{number}/{len(images)}] {headline}", *details), arguments)
     return results
 

@@ -53,7 +53,7 @@ class DigestResolver:
         self._clock = clock
         self._count = count
         entries = settings.cache.entries
-        # The second argument limits the bytes of a cache: 1 KiB per entry.
+        # The second argument limits the bytes of a cache.
         self._tags: LruCache[Hashable, Resolved] = LruCache(entries, entries * _MANIFEST_BYTES)
         self._tag_sightings: LruCache[Hashable, Sighting] = LruCache(entries, entries * 1024)
         self._manifests: LruCache[Hashable, Resolved] = LruCache(entries, entries * _MANIFEST_BYTES)
