@@ -55,7 +55,8 @@ async def evaluate_workloads(
             present, upcoming = _present_and_upcoming(workload, reports, outlook.failing)
             renamed = _renamed_images(workload, reports)
             different = tuple(report for report in upcoming if _is_another_image(report, present))
-            if not any(each.forecast.deadline for each in outlook.certain + outlook.possible):
+            outlook.running = outlook.overlooked()  # saves memory
+            if not any(each.forecast.deadline for each in outlook.certain + outlook.possible + outlook.running):
                 outlook = Outlook(doubts=outlook.doubts)  # saves memory
             is_down = workload.kind in _WITHOUT_DENIAL and bool(workload.pods) and all(pod.waiting for pod in workload.pods)
             return impact.EvaluatedWorkload(
@@ -130,8 +131,12 @@ async def _evaluate_pods(
     corrected: list[Report] = []
     outlook = Outlook()
     for pod, (pod_reports, observed) in zip(workload.pods, results, strict=True):
-        corrected += await running.corrected(pod, pod_reports)
-        outlook.add(outlook_of(pod, pod_reports, observed, is_idle=workload.is_idle))
+        of_pod = await running.corrected(pod, pod_reports)
+        corrected += of_pod
+        if has_outlook(pod, has_template=has_template):
+            outlook.add(outlook_of(pod, pod_reports, observed, is_idle=workload.is_idle))
+        else:
+            outlook.running += of_pod
     return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected, outlook
 
 

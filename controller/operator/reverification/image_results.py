@@ -69,11 +69,6 @@ def condensed(report: Report) -> Report:
     return replace(report, policies=tuple(policies), outage_needs=None)
 
 
-def has_forecast(report: Report) -> bool:
-    """Whether it is known if the image has a deadline."""
-    return not report.stale and report.forecast.is_known and not (report.undecided and report.verdict is Verdict.DENY)
-
-
 @lru_cache(1024)
 def _plain_pass(policy: PolicyId, mode: Mode, *, has_requirements: bool) -> PolicyResult:
     requirements = (RequirementResult("", "", Outcome.PASS, Effect.IGNORE),) if has_requirements else ()

@@ -4,11 +4,13 @@ An *observed* image is known only from a Pod: that of an injected container, or 
 If its name has a digest, nothing tells whether `/mutate` has added that. So the next Pod may get the digest, or the tag.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import filterfalse
 from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 
+from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
@@ -18,6 +20,7 @@ from controller.messages import deadlines
 from controller.messages.causes import has_definite_refusal
 from controller.messages.enforcement import describe_refusal, enforced_refusal
 from controller.messages.possible_refusals import possible_refusal
+from controller.policy.compile.compiled import PolicyId
 
 if TYPE_CHECKING:  # commands use this module without the extra `cluster`
     from controller.kube.running_pods import Pod
@@ -38,12 +41,16 @@ class Outlook(Struct):
         possible: Their deadlines are conditional.
         failing: The observed images that are listed as failing.
         doubts: Why the workload may be refused, by image. They are in no count.
+        injected: The names of the injected images. The operator keeps no report on one that simply passes.
+        running: The reports on the Pods that were made from a template.
     """
 
     certain: list[Report] = field(default_factory=list)
     possible: list[Report] = field(default_factory=list)
     failing: list[Report] = field(default_factory=list)
     doubts: dict[str, str] = field(default_factory=dict)
+    injected: list[str] = field(default_factory=list)
+    running: list[Report] = field(default_factory=list)
 
     def add(self, other: "Outlook") -> None:
         """Add the outlook of another Pod or template of the same workload."""
@@ -51,12 +58,34 @@ class Outlook(Struct):
         self.possible += other.possible
         self.failing += other.failing
         self.doubts |= other.doubts
+        self.injected += other.injected
+        self.running += other.running
+
+    def overlooked(self) -> list[Report]:
+        """Return the reports on running images whose deadlines the template cannot show.
+
+        Other webhooks may give each Pod a pull secret, or a label by which a policy selects it.
+        """
+        return [each for each in self.running if (end := each.forecast.deadline) and self._overlooks(each, end.policy)]
+
+    def _overlooks(self, running: Report, policy: PolicyId) -> bool:
+        upcoming = [each for each in self.certain + self.possible if _may_be_same_image(each, running)]
+        if not upcoming:
+            return running.container_image.image in self.injected
+        return not any(result.policy == policy for each in upcoming if not _lacks_access(each) for result in each.policies)
+
+    def without_forecast(self) -> Iterator[Report]:
+        """Yield the reports on the images that may have a deadline although none is known."""
+        for report in filterfalse(has_forecast, self.certain + self.possible):
+            running = (each for each in self.running if _may_be_same_image(report, each))
+            if not (_lacks_access(report) and any(map(has_forecast, running))):
+                yield report
 
     def announcements(self, namespace: str, workload: str, owner: str) -> list[deadlines.Announcement]:
         """Return the deadlines of the workload (`Kind/name`); none if it is certain to be denied today."""
         if any(map(_is_refused, self.certain)):
             return []
-        certain = deadlines.announcements(namespace, workload, owner, self.certain)
+        certain = deadlines.announcements(namespace, workload, owner, self.certain + self.overlooked())
         possible = deadlines.announcements(namespace, workload, owner, self.possible)
         return certain + [replace(each, is_conditional=True) for each in possible if each not in certain]
 
@@ -108,7 +137,7 @@ def has_outlook(pod: "Pod", *, has_template: bool) -> bool:
 
 def outlook_of(pod: "Pod", reports: Sequence[Report], observed: Sequence[Observed], *, is_idle: bool) -> Outlook:
     """Return the outlook of a Pod or template that `has_outlook`."""
-    outlook = Outlook(certain=list(reports) if pod.is_template else [])
+    outlook = Outlook(certain=list(reports) if pod.is_template else [], injected=[each.image for each in pod.injected])
     has_no_pod = is_idle or pod.name.startswith("cronjobs/")  # the injected image may have been replaced since the last one
     for each in observed:
         report, name = each.report, each.report.container_image.image
@@ -126,6 +155,23 @@ def outlook_of(pod: "Pod", reports: Sequence[Report], observed: Sequence[Observe
         elif problem := _problem(report):
             outlook.doubts[name] = f"if it gets this image like the last Pod, {problem}"
     return outlook
+
+
+def has_forecast(report: Report) -> bool:
+    """Whether it is known if the image has a deadline."""
+    return not report.stale and report.forecast.is_known and not (report.undecided and report.verdict is Verdict.DENY)
+
+
+def _may_be_same_image(upcoming: Report, running: Report) -> bool:
+    """A tag is not resolved if no policy matches it, or if the registry denies access."""
+    name, _, written_digest = upcoming.container_image.image.partition("@")
+    digest = str(upcoming.digest or written_digest)
+    return name == running.container_image.image.partition("@")[0] and digest in {"", str(running.digest)}
+
+
+def _lacks_access(report: Report) -> bool:
+    reason = report.undecided_reason
+    return reason is not None and reason.code is Code.UNAUTHORIZED
 
 
 def _is_refused(report: Report) -> bool:

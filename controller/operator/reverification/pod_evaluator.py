@@ -20,8 +20,8 @@ from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
 from controller.messages.deadlines import URGENT
 from controller.messages.states import image_state, worst
-from controller.operator.reverification.image_results import condensed, has_forecast
-from controller.operator.reverification.outlook import Observed, evaluate_pod
+from controller.operator.reverification.image_results import condensed
+from controller.operator.reverification.outlook import Observed, evaluate_pod, has_forecast
 from controller.operator.reverification.running_digests import RunningDigests
 from controller.operator.reverification.second_opinions import ImageOpinion
 from controller.operator.reverification.shapes import Shape

@@ -27,12 +27,7 @@ from controller.kube.running_images import ONLY_NEW_PODS
 from controller.kube.running_pods import Pod
 from controller.messages.deadlines import Announcement
 from controller.operator.reverification.failing_workloads import severity
-from controller.operator.reverification.image_results import (
-    WorkloadImageResult,
-    failing_images,
-    has_forecast,
-    summarize_report,
-)
+from controller.operator.reverification.image_results import WorkloadImageResult, failing_images, summarize_report
 from controller.operator.reverification.outlook import Outlook
 from controller.operator.reverification.policy_reports import ReportResult
 from controller.operator.reverification.renamed_images import RenamedImages
@@ -92,7 +87,7 @@ class Tally:
         self._owners[workload].add(pod.owner)
         failing = outlook.failing if outlook else []
         if reports and not pod.is_mirror:
-            self._outlooks[workload].add(outlook or Outlook())
+            self._outlooks[workload].add(outlook or Outlook(running=list(reports)))
             self._teams[workload] = team
         self.renamed.add(pod, reports, f"{workload.kind} {pod.namespace}/{workload.name}")
         if pod.is_template:
@@ -187,8 +182,7 @@ class Tally:
         return {
             (f"{workload.kind}/{workload.name}", without_digest(report.container_image.image))
             for workload, outlook in self._outlooks.items()
-            for report in outlook.certain + outlook.possible
-            if not has_forecast(report)
+            for report in outlook.without_forecast()
         }
 
     def evaluated_workloads(self) -> set[str]:

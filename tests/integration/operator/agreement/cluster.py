@@ -66,6 +66,7 @@ class Cluster:
     spec: Object = field(default_factory=dict)
     ignored: list[Object] = field(default_factory=list)
     replaced: dict[str, str] = field(default_factory=dict)
+    pod_patch: list[Object] = field(default_factory=list)
     _builds: int = 0
 
     def push(self, name: str, *findings: str, is_signed: bool = True, places: tuple[str, str] | None = None) -> Image:
@@ -155,6 +156,7 @@ class Cluster:
     async def create_pod(self, webhook: Webhook, form: str) -> tuple[Object, Response]:
         """Return the next Pod after all mutations, and the webhook's response to it or to its Job."""
         *owners, pod = self.objects(form)
+        pod = jsonpatch.apply_patch(pod, self.pod_patch)
         if self.sidecar:
             pod["spec"]["containers"].append({"name": "proxy", "image": self.sidecar})
         pod = jsonpatch.apply_patch(pod, (await webhook.mutate(review(pod, namespace=form))).patch)
