@@ -149,7 +149,7 @@ class Deadline(Shape, frozen=True):
 class WorkloadDeadline(Shape, frozen=True):
     """A workload (`Kind/name`), its team, and the time from which its image will be refused (RFC 3339).
 
-    - `conditional`: whether the policy has a match condition on the request, which may exempt the workload's Pods.
+    - `conditional`: whether new Pods may escape it, such as by a match condition on the request, or with another image.
     """
 
     namespace: str

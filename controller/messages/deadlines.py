@@ -58,7 +58,7 @@ class Announcement(Struct, frozen=True, gc=False):
         why: The cause in words.
         next: The step that averts the refusal.
         is_brief: Whether the cause is an exception that was granted for less than `URGENT`.
-        is_conditional: Whether the policy has a match condition on the request, which may exempt new Pods.
+        is_conditional: Whether new Pods may escape it, such as by a match condition on the request, or with another image.
         is_idle: Whether the workload is scaled to zero. Only the operator sets it.
         told: None until the operator has announced it, and in the entries of version 0.9.0.
         findings: All that will refuse the image, the worst first. They are stored empty, because there can be hundreds.

@@ -69,7 +69,7 @@ class Deadlines:
         """Replace the deadlines of a namespace. `is_pending` says whether any result in `tally` is outdated or missing."""
         earlier, now = self._by_namespace.get(namespace, ()), self._clock()
         running = tally.evaluated_workloads()
-        found = tally.deadlines()
+        found = tally.deadlines(is_pending=is_pending)
         found += [
             (workload, replace(each, is_idle=True))
             for workload, each in idle.tally.deadlines()
@@ -79,7 +79,10 @@ class Deadlines:
         missing = [each for each in earlier if each.identity not in identities]
         if missing and not is_pending:
             settled = [each for each in missing if each.workload not in idle.unevaluated]
-            self._news.remember_ended(settled, running | idle.tally.evaluated_workloads())
+            # A policy that matches only the Pods comes back with the next one, so its deadline is not averted.
+            known = idle.tally.policies_without_pods() | tally.policies_without_pods()
+            paused = {each.workload for each in settled if each.policy not in known.get(each.workload, {each.policy})}
+            self._news.remember_ended(settled, (running | idle.tally.evaluated_workloads()) - paused)
         found = self._news.announce(namespace, found, earlier, now, self._may_be_omitted)
         self._news.remember_owners(namespace, found, tally)
         if not is_pending and self._omitted.pop(namespace, 0):

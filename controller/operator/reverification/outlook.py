@@ -5,7 +5,7 @@ If its name has a digest, nothing tells whether `/mutate` has added that. So the
 """
 
 from collections.abc import Iterator, Sequence
-from itertools import filterfalse
+from itertools import chain, filterfalse
 from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
@@ -69,10 +69,13 @@ class Outlook(Struct):
         return [each for each in self.running if (end := each.forecast.deadline) and self._overlooks(each, end.policy)]
 
     def _overlooks(self, running: Report, policy: PolicyId) -> bool:
-        upcoming = [each for each in self.certain + self.possible if _may_be_same_image(each, running)]
-        if not upcoming:
-            return running.container_image.image in self.injected
-        return not any(result.policy == policy for each in upcoming if not _lacks_access(each) for result in each.policies)
+        is_in_next_pod = running.container_image.image in self.injected
+        for upcoming in chain(self.certain, self.possible):
+            if _may_be_same_image(upcoming, running):
+                if not _lacks_access(upcoming) and any(result.policy == policy for result in upcoming.policies):
+                    return False
+                is_in_next_pod = True
+        return is_in_next_pod
 
     def without_forecast(self) -> Iterator[Report]:
         """Yield the reports on the images that may have a deadline although none is known."""
@@ -80,13 +83,16 @@ class Outlook(Struct):
             running = (each for each in self.running if _may_be_same_image(report, each))
             if not (_lacks_access(report) and any(map(has_forecast, running))):
                 yield report
+        for report in filterfalse(has_forecast, self.running):
+            if any(self._overlooks(report, result.policy) for result in report.policies):
+                yield report
 
     def announcements(self, namespace: str, workload: str, owner: str) -> list[deadlines.Announcement]:
         """Return the deadlines of the workload (`Kind/name`); none if it is certain to be denied today."""
         if any(map(_is_refused, self.certain)):
             return []
-        certain = deadlines.announcements(namespace, workload, owner, self.certain + self.overlooked())
-        possible = deadlines.announcements(namespace, workload, owner, self.possible)
+        certain = deadlines.announcements(namespace, workload, owner, self.certain)
+        possible = deadlines.announcements(namespace, workload, owner, self.possible + self.overlooked())
         return certain + [replace(each, is_conditional=True) for each in possible if each not in certain]
 
     def possible_refusals(self, namespace: str, workload: str, owner: str) -> list[PossibleRefusal]:

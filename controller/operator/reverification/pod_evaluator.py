@@ -50,6 +50,7 @@ class Evaluation(Struct, frozen=True):
             or each.report.enforced is not Verdict.ALLOW
             or each.report.forecast.deadline
             or not has_forecast(each.report)
+            or (shape.is_template and "@" not in each.report.container_image.image)  # only the report has its digest
         )
         return Result(shape, tuple(map(condensed, shown)), worst(map(image_state, shown)), opinions, observed)
 

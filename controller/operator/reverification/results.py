@@ -157,13 +157,26 @@ class Tally:
                     worst[key] = replace(worst[key], reason=worst[key].reason + remark)
         return worst
 
-    def deadlines(self) -> list[tuple[Regarding, Announcement]]:
+    def deadlines(self, *, is_pending: bool = False) -> list[tuple[Regarding, Announcement]]:
         """Return the deadlines of the workloads that are admitted today."""
-        return [
-            (workload, each)
+        found = []
+        for workload, outlook in self._outlooks.items():
+            # While results are pending, a template may lack a policy of its Pods only because its result is older.
+            comparable = replace(outlook, running=[]) if is_pending else outlook
+            name, team = f"{workload.kind}/{workload.name}", self._teams[workload]
+            found += [(workload, each) for each in comparable.announcements(workload.namespace, name, team)]
+        return found
+
+    def policies_without_pods(self) -> dict[str, set[str]]:
+        """Return the matching policies of each workload (`Kind/name`) that has only templates."""
+        with_pods = {each.result.workload for each in self._pods}
+        return {
+            f"{workload.kind}/{workload.name}": {
+                str(result.policy) for report in outlook.certain + outlook.possible for result in report.policies
+            }
             for workload, outlook in self._outlooks.items()
-            for each in outlook.announcements(workload.namespace, f"{workload.kind}/{workload.name}", self._teams[workload])
-        ]
+            if workload not in with_pods
+        }
 
     def possible_refusals(self) -> list[PossibleRefusal]:
         """Return the workloads that may be refused for an image that is not listed as failing."""

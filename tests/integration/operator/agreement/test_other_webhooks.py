@@ -12,8 +12,9 @@ from tests.integration.operator.agreement.installation import installed
 from tests.integration.operator.agreement.situations import Situation
 from tests.support.builders.pullsecrets import SHOP, account, pull_secret
 from tests.support.drivers.gates import START
-from tests.support.drivers.webhook_in_cluster import put
+from tests.support.drivers.webhook_in_cluster import put, until
 from tests.support.scenes.deadlines import DAY
+from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.authentication import Account, TokenAuthentication
 from tests.support.servers.registry import FaultyRegistry
@@ -41,6 +42,11 @@ def labeled_sidecar(cluster: Cluster) -> Iterator[None]:
     yield
 
 
+def unpinned_sidecar(cluster: Cluster) -> Iterator[None]:
+    cluster.settings["mutate"] = False
+    yield from labeled_sidecar(cluster)
+
+
 def private_sidecar(cluster: Cluster) -> Iterator[None]:
     cluster.push("app")
     cluster.sidecar = str(cluster.push("proxy", CVE).reference)
@@ -50,7 +56,7 @@ def private_sidecar(cluster: Cluster) -> Iterator[None]:
     yield
 
 
-@pytest.mark.parametrize("situation", [labeled_app, labeled_sidecar, private_sidecar])
+@pytest.mark.parametrize("situation", [labeled_app, labeled_sidecar, unpinned_sidecar, private_sidecar])
 async def test_the_deadline_is_announced_until_it_is_averted(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, situation: Situation
 ) -> None:
@@ -81,3 +87,22 @@ async def test_the_deadline_ends_when_the_template_gets_another_image(
         await site.go_to(START)
         assert not await site.refused_at(DATE + 5)
         await Comparison(site, "", set(), set()).check_status()
+
+
+@pytest.mark.parametrize("gap", ["between two runs", "long outage"])
+async def test_the_owner_is_told_once(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, gap: str
+) -> None:
+    form = FORM if gap == "long outage" else "cronjob"
+    async with installed(Cluster(api, faulty_registry, (form,)), labeled_app, tmp_path, monkeypatch) as site:
+        await until(lambda: site.receiver.documents)
+        if gap == "long outage":
+            faulty_registry.inject(faults.status(503))
+            await site.go_to(START + 1.25 * DAY)
+            faulty_registry.heal()
+        else:
+            await site.cluster.start(site.webhook, form)
+        await site.go_to(START)
+        await Comparison(site, "", set(), {form}).check_status()
+    (told,) = site.receiver.documents
+    assert "may be refused" in told["message"]
