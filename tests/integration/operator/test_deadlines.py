@@ -327,10 +327,12 @@ async def test_workloads_at_zero_have_deadlines_and_take_nothing_from_running_on
     async with shop.operator():
         shop.api.delete("deployments", "api", "shop")
         await announced(soon)
+        await until(lambda: len(shop.notifications()) == 2)  # the follow-up, because the first named only `api`
         shop.scan(ending, 0.1)
         await sigward("recheck")
         await announced()
-    assert (shop.events(), [each["idle"] for each in shop.notifications()]) == (["api", "db"], [True])
+    told = [(each["objects"], each["idle"]) for each in shop.notifications()]
+    assert (shop.events(), told) == (["api", "db"], [(["Deployment/api"], True), (["StatefulSet/db"], True)])
     assert shop.events("ImageFailsPolicy") == []
 
 
