@@ -43,6 +43,7 @@ RELEASES: Final = (
     Release("0.8.0", "07130b2d781dd4b36a227d1054473cb547d2f10b"),
     Release("0.9.0", "2a44c86c93e9fe0260f6f4b5453c6238cadbbc44"),
     Release("0.10.0", "6fbdc9de37e9209d070826a10534f813478a9d2e"),
+    Release("0.11.0", "a5d7d7e1af8fcaf97331b38ccf63d2766d473fcc"),
 )
 
 
