@@ -298,6 +298,12 @@ class Telemetry:
         self.replicas = Gauge(
             "sigward_replicas", "Replicas of the webhook's Deployment (wanted, ready).", ("state",), registry=registry
         )
+        self.cold_start_risks = Gauge(
+            "sigward_cold_start_risks",
+            "Add-ons that would keep Sigward from starting after all Pods are lost.",
+            ("cause",),
+            registry=registry,
+        )
         self.missing_replicas = Gauge(
             "sigward_replicas_missing",
             "Replicas that do not exist or are not ready, with the reason that Kubernetes gives for the first of them.",
@@ -422,6 +428,7 @@ class Telemetry:
             self.second_opinions,
             self.webhook_unreachable,
             self.replicas,
+            self.cold_start_risks,
             self.missing_replicas,
             self.outage_images,
             self.workloads,

@@ -67,7 +67,8 @@ _RESTORE_DEFINITIONS: Final = (
 )
 _WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
 _NOT_FOUND: Final = 404
-_MAX_METRICS_BYTES: Final = 1024 * 1024
+_MAX_METRICS_BYTES: Final = 4 * 1024 * 1024
+"""Enough for the most and the longest series of `reverification.workloadMetrics`."""
 _MAX_PODS: Final = 64
 _DEFAULT_METRICS_PORT: Final = 9090
 
