@@ -31,7 +31,7 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import EventRecorder, NewEvent, Regarding, host_name
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
-from controller.kube.resources import VALIDATING_WEBHOOKS, ApiResource
+from controller.kube.resources import DEPLOYMENTS, VALIDATING_WEBHOOKS, ApiResource
 from controller.kube.shared_evidence import EvidenceSecrets
 from controller.kube.writer import Writer
 from controller.messages import denial, outage_coverage
@@ -39,6 +39,8 @@ from controller.messages.deadlines import Announcement, outlook
 from controller.messages.notifications import Notifier
 from controller.messages.notifications.refusal_ahead import RefusalAhead
 from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
+from controller.operator.cold_start.rules import Service
+from controller.operator.cold_start.watch import ColdStartWatch
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
 from controller.operator.options import OperatorOptions
@@ -149,6 +151,9 @@ class Leader:
             )
         # The chart gives the Service and the Deployment of the replicas the same name.
         self._replicas = ReplicaWatch(client, places.namespace, places.service, settings.limits, self._telemetry)
+        self._cold_start = ColdStartWatch(
+            client, Service(places.namespace, places.service), settings.limits, self._telemetry, self._warn_of_cold_start
+        )
 
     def _set_up_warnings(self) -> None:
         """Create the senders of Events and of notifications. Deadlines have their own, so that they delay no failure."""
@@ -269,6 +274,7 @@ class Leader:
                 if self._reachability is not None:
                     group.create_task(run_with_restarts("reachability", self._reachability.run), name="reachability")
                 group.create_task(run_with_restarts("replicas", self._replicas.run), name="replicas")
+                group.create_task(run_with_restarts("cold start", self._cold_start.run), name="cold start")
                 group.create_task(run_with_restarts("clocks", self._compare_clocks), name="clocks")
                 for notifier in filter(None, (self._notifier, self._deadline_notifier)):
                     group.create_task(run_with_restarts("notifications", notifier.run), name="notifications")
@@ -438,6 +444,11 @@ class Leader:
         _LOG.error("%s", text)
         regarding = Regarding(VALIDATING_WEBHOOKS.api_version, VALIDATING_WEBHOOKS.kind, self._places.webhooks)
         self._record_event(regarding, reason, text, action="Webhooks")
+
+    def _warn_of_cold_start(self, text: str) -> None:
+        _LOG.warning("%s", text)
+        regarding = Regarding(DEPLOYMENTS.api_version, DEPLOYMENTS.kind, self._places.service, self._places.namespace)
+        self._record_event(regarding, "ColdStartRisk", text, action="Webhooks")
 
     def _warn_of_status(self, document: Document, reason: str, text: str) -> None:
         name = f"{document.namespace}/{document.name}" if document.namespace else document.name

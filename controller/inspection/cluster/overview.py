@@ -35,6 +35,8 @@ from controller.kube.paging import read_all
 from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
+from controller.operator.cold_start import reader as cold_start
+from controller.operator.cold_start.rules import Cause, Risk, Service
 from controller.operator.reverification import failing_workloads, stored_deadlines
 from controller.operator.reverification.stored_deadlines import DeadlineList
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
@@ -66,6 +68,7 @@ _RESTORE_DEFINITIONS: Final = (
     "run helm upgrade, or sync the chart (with crds.install false: `sigward crds`), and then apply your policies again"
 )
 _WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
+_COLD_START_PARTS: Final = {Cause.WEBHOOK: "other webhooks", Cause.NETWORK_PLUGIN: "daemonsets"}
 _NOT_FOUND: Final = 404
 _MAX_METRICS_BYTES: Final = 4 * 1024 * 1024
 """Enough for the most and the longest series of `reverification.workloadMetrics`."""
@@ -172,6 +175,7 @@ class Overview:
         is_renewal_overdue: Whether the serving certificate in the Secret should have been renewed.
         missing_definitions: The kinds that replicas need and the cluster does not define, by their plural.
         checked_dependencies: The services that Sigward needs, in namespaces that it checks.
+        cold_start_risks: The add-ons that would keep Sigward from starting after all Pods are lost.
         drift: Differences of the webhook configurations that admit more than the chart does.
         checked: Whether the installation check ran, which tests that the API server gets a response from the webhook.
         failure: Why that check failed.
@@ -202,6 +206,7 @@ class Overview:
     is_renewal_overdue: bool = False
     missing_definitions: list[str] = field(default_factory=list)
     checked_dependencies: list[dependencies.Dependency] = field(default_factory=list)
+    cold_start_risks: list[Risk] = field(default_factory=list)
     drift: list[Difference] = field(default_factory=list)
     checked: bool = False
     failure: Failure | None = None
@@ -333,6 +338,10 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         for each in dependencies.named_in(overview.settings, objects.get(resources.TRUST_ROOTS.kind, ())):
             if await dependencies.is_checked(client, overview.webhook, each.namespace):
                 overview.checked_dependencies.append(each)
+    with overview.part(_COLD_START_PARTS[Cause.WEBHOOK]):
+        found = await cold_start.check(client, Service(installation.namespace, installation.name), limits)
+        overview.cold_start_risks = found.risks
+        overview.unreadable += [(_COLD_START_PARTS[cause], reason) for cause, reason in found.incomplete.items()]
     overview.signing = await signing_overview.read_signing(
         client, installation.namespace, installation.name, overview.part, limits
     )

@@ -238,31 +238,28 @@ def excluded_namespaces(hook: Hook) -> set[str]:
 
 def _covered_requests(expected: Hook, live: Hook) -> set[_Request]:
     """Return the requests of `expected` that the rules of `live` match."""
-    live_rules = _expand_rules(live)
 
-    def matches(rule: _Request, request: _Request) -> bool:
+    def matches(rule: Mapping[str, Any], request: _Request) -> bool:
+        # The lists of a live rule are not expanded: their product can be huge in another add-on's configuration.
+        wanted = {"apiGroups": request.group, "apiVersions": request.version, "operations": request.operation}
         return (
-            rule.group in {"*", request.group}
-            and rule.version in {"*", request.version}
-            and rule.operation in {"*", request.operation}
-            and rule.scope in {"*", request.scope}
-            and _has_resource(rule.resource, request.resource)
+            rule.get("scope") in {None, "*", request.scope}
+            and all(not {"*", value}.isdisjoint(rule.get(name) or ()) for name, value in wanted.items())
+            and any(_has_resource(resource, request.resource) for resource in rule.get("resources") or ())
         )
 
-    return {request for request in _expand_rules(expected) if any(matches(rule, request) for rule in live_rules)}
+    rules = live.get("rules") or ()
+    return {request for request in _expand_rules(expected) if any(matches(rule, request) for rule in rules)}
 
 
 def _has_resource(rule: str, wanted: str) -> bool:
     """Return whether the resource of a rule includes the resource `wanted`.
 
-    `*` includes no subresource, and `pods/*` only the subresources of Pods.
+    `*` includes no subresource. `pods/*` includes Pods themselves, and all their subresources.
     """
     kind, _, subresource = rule.partition("/")
     wanted_kind, _, wanted_subresource = wanted.partition("/")
-    if rule == "*/*":
-        return True
-    subresource_matches = subresource == wanted_subresource or (subresource == "*" and bool(wanted_subresource))
-    return kind in {"*", wanted_kind} and subresource_matches
+    return kind in {"*", wanted_kind} and subresource in {"*", wanted_subresource}
 
 
 def as_wide(live: Any, expected: Any) -> bool:

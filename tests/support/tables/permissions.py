@@ -69,6 +69,10 @@ OPERATE: Final = (
     RoleRule(GROUP, ("signingrequests",), ("get",)),
     RoleRule("wgpolicyk8s.io", ("policyreports",), ("create", "delete", "list", "patch")),
     RoleRule("openreports.io", ("reports",), ("create", "delete", "list", "patch")),
+    RoleRule(
+        "admissionregistration.k8s.io", ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"), ("list",)
+    ),
+    RoleRule("", ("services",), ("get",)),
 )
 """Cluster-wide rules of the operator. It needs `SECRETS` as well, like the replicas.
 

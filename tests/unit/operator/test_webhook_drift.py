@@ -63,6 +63,7 @@ def test_a_field_that_sends_as_many_or_more_requests_is_no_drift() -> None:
         {"rules": [*reversed(rules), NODES]},
         {"rules": [*parts, *rules[1:]]},
         {"rules": [{**rules[0], "resources": ["*", "pods/*"]}, *rules[1:]]},
+        {"rules": [{**rules[0], "resources": ["pods/*"]}, *rules[1:]]},
         {"namespaceSelector": {}},
         {"namespaceSelector": {"matchExpressions": selector["matchExpressions"][::-1]}},
         {"namespaceSelector": {"matchExpressions": [{"key": "tier", "operator": "Exists"}]}},

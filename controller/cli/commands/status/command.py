@@ -42,6 +42,7 @@ The first lines say whether anything is wrong, and what to do. Then the output h
   - whether the API server reaches the webhook and trusts it, by a dry run
   - differences from the chart that let the webhook check less, each with a kubectl command that restores the chart's
     value (copy it as one line)
+  - other admission webhooks and network plugins that would keep Sigward from starting after all Pods are lost
   - the signing service: its webhooks, Signers and waiting requests
 It also lists the parts that you may not read, and the alerts whose causes it has not checked.
 
