@@ -1,6 +1,5 @@
 # Two commands do everything on a fresh machine: `make demo` and `make test`.
-# VENV names the environment to use or make; PYTHON the interpreter it is made from.
-PYTHON ?= python3
+# VENV names the environment to use or make; PYTHON the interpreter it is made from (default: the first supported one).
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 IMAGE_PYTHON = $(shell sed -n 's/^ARG BASE=.*python:\([0-9.]*\)-.*/\1/p' Dockerfile)
@@ -30,12 +29,8 @@ help: ## List the targets
 env: $(VENV)/.runtime ## Make the environment that runs the product
 dev: $(VENV)/.dev ## Make the environment that tests it
 
-SUPPORTED := import sys; ok = (3, 11) <= sys.version_info < (3, 15); \
-	sys.exit(0 if ok else "Sigward needs Python 3.11 to 3.14, and $(PYTHON) is another version: name one, as in `make demo PYTHON=python3.12`")
-
 $(BIN)/python:
-	@$(PYTHON) -c '$(SUPPORTED)'
-	$(PYTHON) -m venv $(VENV)
+	@scripts/create-venv $(VENV)
 
 # --no-deps: the locks are complete, and pip 23 does not find the hash of a dependency with an extra.
 $(VENV)/.runtime: requirements.lock pyproject.toml | $(BIN)/python

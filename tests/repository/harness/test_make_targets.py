@@ -42,7 +42,7 @@ def test_an_environment_whose_creation_failed_is_created_again(tmp_path: Path) -
     assert subprocess.run(command, cwd=ROOT, check=False, capture_output=True).returncode != 0
     assert (tmp_path / "env" / "pyvenv.cfg").exists()
     assert (
-        " -m venv " in subprocess.run([*command, "--dry-run"], cwd=ROOT, check=True, capture_output=True, text=True).stdout
+        "create-venv" in subprocess.run([*command, "--dry-run"], cwd=ROOT, check=True, capture_output=True, text=True).stdout
     )
 
 
