@@ -21,6 +21,7 @@ from bench.table import Row
 MEASUREMENTS: Final = {
     "__main__": "_rows",
     "advisories": "rows",
+    "cold_start": "rows",
     "find": "rows",
     "growth.__main__": "_rows",
     "memory.__main__": "_rows",
