@@ -1,4 +1,4 @@
-"""Measurements of performance. `make bench` prints the table of bench/README.md."""
+"""Measurements of performance. bench/methods.md describes them, and bench/README.md has the results."""
 
 from tests.support.environment import isolate_once
 

@@ -1,4 +1,4 @@
-"""The rows of the table in bench/README.md."""
+"""The rows of the table that a benchmark prints."""
 
 from collections.abc import AsyncIterable
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""An SBOM of 50 MB is evaluated under the default limits and within its memory limit (bench/README.md)."""
+"""An SBOM of 50 MB is evaluated under the default limits and within its memory limit (bench/methods.md)."""
 
 import asyncio
 import json

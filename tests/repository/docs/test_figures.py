@@ -11,8 +11,8 @@ ROOT: Final = Path(__file__).parents[3]
 README, SIZING, BENCHMARKS = "README.md", "docs/guides/operations/sizing.md", "bench/README.md"
 ROUNDING: Final = 0.1
 """The share by which a page may round a result."""
-RATE: Final = r"warm admission .* {}-container pod .*\(([\d,]+)/s\)"
-SBOM_MILLISECONDS: Final = r"signature and SBOM in tags: new image / its CPU time, ms \| [\d,]+ / ([\d,]+) "
+RATE: Final = r"Pods with {} containers \| ([\d,]+) per second"
+SBOM_MILLISECONDS: Final = r"signature and an SBOM: time / CPU time \| [\d,]+ ms / ([\d,]+) ms"
 
 
 def figure(page: str, pattern: str) -> float:
