@@ -22,5 +22,5 @@ def folder(project: str) -> Path:
 
 def needs_data(project: str) -> pytest.MarkDecorator:
     """Return the mark that skips a test without the data of `project`."""
-    reason = f"no conformance data for {project}: see `make conformance-data` in CONTRIBUTING.md"
+    reason = f"no conformance data for {project}: see `make conformance-data` in docs/contributing/testing.md"
     return pytest.mark.skipif(not _NAMED and not folder(project).is_dir(), reason=reason)

@@ -1,4 +1,4 @@
-# Who signs the images of well-known projects. `entries.py` describes the fields, and CONTRIBUTING.md how to add an entry.
+# Who signs the images of well-known projects. `entries.py` describes the fields, and docs/contributing/conventions.md how to add an entry.
 # Each signer was read in a copy of `source`, which may be older than `read`. No entry was verified against its registry.
 
 - name: argo-cd

@@ -67,7 +67,7 @@ def test_the_strangers_target_runs_the_quick_and_the_slow_tests() -> None:
 
 
 def test_the_guide_names_every_part() -> None:
-    guide = (ROOT / "CONTRIBUTING.md").read_text(encoding="utf-8")
+    guide = (ROOT / "docs/contributing/testing.md").read_text(encoding="utf-8")
     assert [name for name, tier, *_ in parts() if f"| `{name}` | {tier} |" not in guide] == []
 
 
