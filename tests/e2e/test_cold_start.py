@@ -184,13 +184,14 @@ def test_the_warning_the_deadlock_and_the_way_out(tmp_path: Path, loop: Loop) ->
         day.step(3)
         day.start_pods(INSTALLATION, "app.kubernetes.io/component=webhook")
         running.enter_context(release.replica(name="second-replica"))
-        operator = running.enter_context(release.operator("second-operator"))
-        day.step(4)
+        with release.operator("second-operator"):
+            day.step(4)
         day.shop.settles(unsigned, admitted=False)
         assert "denied the request" in day.run(f"kubectl -n {place} run probe --image {unsigned.reference}").stderr
-        assert json.loads(day.run("kubectl sigward status -o json").stdout)["drift"] == []
+        assert "cold-start" not in day.must(f"kubectl get validatingwebhookconfiguration {INSTALLATION} -o json")
 
-        # The new operator starts after the add-on, and warns with the chart's roles.
+        # An operator that starts after the add-on warns at once, with the chart's roles.
+        operator = running.enter_context(release.operator("third-operator"))
         until(lambda: operator.metric('sigward_cold_start_risks{cause="webhook"}') == 1, "the metric", operator.log)
         day.check(f"kubectl -n {INSTALLATION} get events --field-selector reason=ColdStartRisk", "…mpod.kueue.test…")
 
