@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 import pytest
 
@@ -34,6 +35,7 @@ SERVICE = f"{NAME}-signing"
 
 class WithSigning(Installation):
     hsm: dict[str, str]
+    signing_metrics_port: int
 
     def _certificate_values(self) -> dict[str, Any]:
         signing = {"enabled": True, "interval": "1s", "keySecrets": ["pin"], "pkcs11Module": key_stores.SOFTHSM}
@@ -45,11 +47,22 @@ class WithSigning(Installation):
         address = self.cluster.get("-n", NAME, "service", SERVICE)["spec"]["clusterIP"]
         command = [sys.executable, "-m", "controller", *self._arguments_of(SERVICE, "signing"), f"--namespace={NAME}"]
         command += [f"--kubeconfig={self.cluster.service_account(NAME, SERVICE)}", f"--tokens={self.folder}", *flags]
-        command += [f"--host={address}", "--port=443", "--metrics-host=127.0.0.1", f"--metrics-port={free_port()}"]
+        port = self.signing_metrics_port = free_port()
+        command += [f"--host={address}", "--port=443", "--metrics-host=127.0.0.1", f"--metrics-port={port}"]
         log, value = self.folder / "signing.log", resource("Signer", signer, name="release")
         with running(command, log, env={**self._environment(), **self.hsm}):
             until(lambda: self.cluster.apply(value, check=False).returncode == 0, "the webhook for Signers", log)
             yield log
+
+    def signing_metrics_with(self, line: str, log: Path) -> str:
+        """Wait until the metrics of the service have this line, and return them."""
+
+        def read() -> str:
+            with urlopen(f"http://127.0.0.1:{self.signing_metrics_port}/metrics", timeout=PATIENCE) as response:
+                return str(response.read().decode())
+
+        until(lambda: line in read(), line, log)
+        return read()
 
 
 def resource(kind: str, spec: dict[str, Any], **metadata: str) -> dict[str, Any]:
@@ -127,6 +140,7 @@ def test_two_approvals_and_an_hsm_lead_to_the_admission(release: WithSigning, te
 
         new.sign(str(image.pinned), new.import_key("bob", PEOPLE["bob"]), Storage.BUNDLE, approval)
         request_with(team, "refused the PIN", log)
+        release.signing_metrics_with('sigward_signing_waiting_requests{signer="release",state="approved"} 1.0', log)
         team.cluster.kubectl("-n", NAME, "patch", "secret/pin", "-p", json.dumps({"stringData": {"pin": key_stores.PIN}}))
         request_with(team, '"Signed"', log)
         assert ci.wait(PATIENCE) == 0
@@ -136,6 +150,10 @@ def test_two_approvals_and_an_hsm_lead_to_the_admission(release: WithSigning, te
         until(lambda: any('"event":"Signed"' in each for each in complete_lines(log)), "the audit line", log)
         (line,) = (json.loads(each) for each in complete_lines(log) if '"event":"Signed"' in each)
         assert (line["requester"], len(line["approvals"]), RELEASE.fingerprint in line["key"]) == ("admin", 2, True)
+        release.signing_metrics_with('sigward_signing_oldest_request_age_seconds{signer="release"} 0.0', log)
+        metrics = release.signing_metrics_with('sigward_signing_steps_total{signer="release",step="Signed"} 1.0', log)
+        assert all(each in metrics for each in ('"SigningApproved"} 2.0', "signing_leader 1.0", "signing_ready 1.0"))
+        assert not any(each in metrics for each in ("sigward_leader", "sigward_ready", "shop/approved", "alice", "admin"))
         release.pause()
     assert "Forbidden" in team.cluster.kubectl("-n", NAME, "get", "secret/pin", f"--as={release.user}", check=False).stderr
 

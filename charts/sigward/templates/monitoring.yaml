@@ -29,7 +29,11 @@ metadata:
     {{- include "sigward.monitoringLabels" (list . .Values.prometheusRule.labels) | nindent 4 }}
 spec:
   groups:
-    {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
+    {{- $groups := (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
+    {{- if (.Values.signing).enabled }}
+    {{- $groups = concat $groups (.Files.Get "files/signing-alerts.yaml" | fromYaml).groups }}
+    {{- end }}
+    {{- range $groups }}
     - name: {{ .name }}
       rules:
         {{- range .rules }}

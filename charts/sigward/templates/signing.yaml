@@ -71,6 +71,21 @@ spec:
     {{- include "sigward.selector" $labels | nindent 4 }}
   ports:
     - {name: https, port: 443, targetPort: webhook}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-metrics
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "sigward.labels" (append $labels (dict "sigward.dev/metrics" "true")) | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "sigward.selector" $labels | nindent 4 }}
+  ports:
+    - {name: metrics, port: 9090, targetPort: metrics}
 {{- /* These webhooks have no selector and no value that weakens them. The service writes their caBundle. */}}
 {{- $hooks := dict
   "Mutating" (list (list "record" "signingrequests" "CREATE"))

@@ -31,13 +31,18 @@ class Deletions:
         """The UIDs of the requests that exist."""
         return frozenset(self._requests_by_uid)
 
+    @property
+    def known_requests(self) -> Iterable[Object]:
+        """The requests that exist, with only the name, namespace, UID and time of creation in their metadata."""
+        return self._requests_by_uid.values()
+
     def observe(self, request: Object, *, deleted: bool = False) -> None:
         """Remember the latest version of a request, and announce its deletion if it is deleted or being deleted."""
         metadata, status = request["metadata"], request.get("status") or {}
         uid = metadata["uid"]
         if uid in self._announced:
             return
-        identity = {name: metadata[name] for name in ("namespace", "name", "uid")}
+        identity = {name: metadata[name] for name in ("namespace", "name", "uid", "creationTimestamp")}
         self._requests_by_uid[uid] = {"metadata": identity, "spec": request["spec"], "status": status}
         if deleted or metadata.get("deletionTimestamp"):
             self.announce_deleted([uid])

@@ -22,7 +22,6 @@ from controller.base.logs import AuditLog
 from controller.base.net.proxies import Proxies
 from controller.base.settings import Settings
 from controller.base.settings.operator import CertificateSource
-from controller.base.telemetry import Telemetry
 from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
 from controller.gate.root_refresh.refreshed_roots import RefreshedRoots
 from controller.kube.client import ClusterClient
@@ -38,6 +37,7 @@ from controller.tools.signing.cluster import REQUESTS, ApiCluster
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.readiness import SignerStatuses
 from controller.tools.signing.request import Object
+from controller.tools.signing.telemetry import SigningTelemetry
 from controller.tools.signing.triggers import Triggers
 from controller.tools.signing.workflow import Workflow
 from controller.webhook.service import HealthServer
@@ -83,9 +83,7 @@ class _Service:
             namespace, service=name, tls_secret=f"{name}-tls", ca_secret=f"{name}-ca", webhooks=name
         )
 
-        telemetry = Telemetry()
-        telemetry.add_operator_metrics()
-        self._telemetry = telemetry
+        self._telemetry = telemetry = SigningTelemetry()
 
         # Only the holder of the Lease writes to the cluster.
         replica_id = f"{host_name()}_{uuid.uuid4()}"
@@ -132,6 +130,7 @@ class _Service:
         )
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
+        self._telemetry.ready.set_function(lambda: float(not secret.not_ready()))
         health = HealthServer(secret.not_ready, self._telemetry)
         stack.push_async_callback(health.stop)
         try:
@@ -155,19 +154,21 @@ class _Service:
             "events": self._events.run,
             "kopf": observer.run,
             "requests": triggers.run,
-            "signers": SignerStatuses(self._cluster, self._access, interval, limits).run,
+            "signers": SignerStatuses(self._cluster, self._access, interval, limits, self._telemetry.set_signers).run,
         }
         if self._notifier:
             tasks["notifications"] = self._notifier.run
+        self._telemetry.requests = triggers.known_requests
         try:
             async with asyncio.TaskGroup() as group:
                 for name, work in tasks.items():
                     group.create_task(run_with_restarts(name, work), name=name)
         finally:
             await triggers.close()
+            self._telemetry.clear_leader_metrics()
 
     def _announce(self, value: Object, reason: str, text: str) -> None:
-        """Report a change of the SigningRequest `value` in an audit line, an Event and a notification.
+        """Report a change of the SigningRequest `value` in an audit line, a metric, an Event and a notification.
 
         `reason` is one word, such as `Signed`. `text` is the message for people.
         """
@@ -183,6 +184,7 @@ class _Service:
             "message": text,
         }
         self._audit.write({"event": reason, **fields})
+        self._telemetry.count_step(value["spec"]["signer"], reason)
         if self._settings.events:
             regarding = Regarding(REQUESTS.api_version, REQUESTS.kind, name, namespace, uid)
             self._events.record(

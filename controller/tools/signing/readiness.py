@@ -7,6 +7,7 @@ image. The condition reveals an unusable Signer early, before people approve a r
 import asyncio
 import logging
 import time
+from collections.abc import Callable, Collection
 from typing import Final
 
 from msgspec import Struct
@@ -71,9 +72,20 @@ async def check(signer: ValidSigner, access: KeyAccess) -> Readiness:
 
 
 class SignerStatuses:
-    """Checks the Signers in the leader. A Signer that is not ready is checked every `interval` seconds."""
+    """Checks the Signers in the leader. A Signer that is not ready is checked every `interval` seconds.
 
-    def __init__(self, cluster: ApiCluster, access: KeyAccess, interval: float, limits: Limits) -> None:
+    `listed` receives the names of all Signers after each listing.
+    """
+
+    def __init__(
+        self,
+        cluster: ApiCluster,
+        access: KeyAccess,
+        interval: float,
+        limits: Limits,
+        listed: Callable[[Collection[str]], None],
+    ) -> None:
+        self._listed = listed
         self._cluster, self._access, self._interval, self._limits = cluster, access, interval, limits
         # When each Signer is checked next (monotonic seconds). The key is UID and generation, so an edited Signer counts as
         # new.
@@ -92,6 +104,7 @@ class SignerStatuses:
     async def _update_all(self) -> None:
         """Check the Signers that are due, and write their conditions. A new or changed Signer is due at once."""
         listed = [signer async for signer in self._cluster.all(SIGNERS)]
+        self._listed([signer["metadata"]["name"] for signer in listed])
         signers = {(signer["metadata"]["uid"], signer["metadata"]["generation"]): signer for signer in listed}
         # Forget deleted Signers and old generations.
         self._next_check_at = {key: self._next_check_at.get(key, _AT_ONCE) for key in signers}

@@ -13,6 +13,7 @@ Every request that a watch or a listing shows is also passed to `Deletions`. Whe
 
 import asyncio
 import logging
+from collections.abc import Iterable
 from contextlib import suppress
 from copy import deepcopy
 from functools import partial
@@ -25,7 +26,7 @@ from controller.base.errors import SigwardError
 from controller.base.settings import Limits
 from controller.tools.signing.cluster import REQUESTS, ApiCluster
 from controller.tools.signing.deletions import Deletions
-from controller.tools.signing.request import is_waiting
+from controller.tools.signing.request import Object, is_waiting
 from controller.tools.signing.request_limiter import RequestLimiter
 from controller.tools.signing.status import Announce
 from controller.tools.signing.workflow import Workflow
@@ -89,6 +90,10 @@ class Triggers:
                 if is_waiting(request):
                     self._ensure_attempt(request["metadata"]["namespace"], request["metadata"]["name"])
             self._deletions.announce_deleted(absent_uids)  # deleted while the watch was interrupted
+
+    def known_requests(self) -> Iterable[Object]:
+        """Return the requests that exist, as the watch or the last listing has shown them."""
+        return self._deletions.known_requests
 
     async def close(self) -> None:
         """Cancel all attempts."""

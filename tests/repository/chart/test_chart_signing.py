@@ -34,3 +34,24 @@ def test_the_network_rules_of_the_platform_apply() -> None:
     assert (signing["ingress"], signing["egress"]) == (webhook["ingress"], [*webhook["egress"], vault])
     (container,) = chart.one("Deployment", "sigward-signing", values)["spec"]["template"]["spec"]["containers"]
     assert ("--port=10250" in container["args"], container["ports"][0]["containerPort"]) == (True, 10250)
+
+
+def test_prometheus_scrapes_the_service_and_has_its_alerts_only_if_it_is_installed() -> None:
+    monitored = {"serviceMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
+    values = {**monitored, "signing": {"enabled": True}}
+    assert "SigwardSigning" not in chart.texts(monitored)["monitoring.yaml"]
+    assert chart.texts(values)["monitoring.yaml"].count("alert: SigwardSigning") == 3
+
+    # The ServiceMonitor selects a Service, whose port leads to the Pod's port, which the NetworkPolicy opens.
+    monitor, service = (
+        chart.one("ServiceMonitor", values=values)["spec"],
+        chart.one("Service", "sigward-signing-metrics", values),
+    )
+    pod = chart.one("Deployment", "sigward-signing", values)["spec"]["template"]
+    assert monitor["selector"]["matchLabels"].items() <= service["metadata"]["labels"].items()
+    assert service["spec"]["selector"].items() <= pod["metadata"]["labels"].items()
+    (port,) = service["spec"]["ports"]
+    assert port["name"] == monitor["endpoints"][0]["port"]
+    assert port["targetPort"] in [each["name"] for each in pod["spec"]["containers"][0]["ports"]]
+    ingress = chart.one("NetworkPolicy", "sigward-signing", values)["spec"]["ingress"]
+    assert {"ports": [{"port": port["targetPort"], "protocol": "TCP"}]} in ingress
