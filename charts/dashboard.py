@@ -130,6 +130,7 @@ _WARNINGS: Final = (
     _FAILING,
     _UNDECIDED,
     "sigward_renamed_workloads",
+    "sigward_cold_start_risks",
     "increase(sigward_shared_cache_errors_total[10m])",
     'sigward_outage_images{state=~"no_room|incomplete"}',
 )

@@ -155,7 +155,8 @@ webhook:
   skipUnchanged: true
   # Namespaces that are not checked, in addition to Sigward's own. Add the namespaces of everything that Sigward needs to start
   # or to verify: the network plugin, storage drivers, cert-manager, Vault, a TUF server, and a registry, mirror or proxy that serves
-  # Sigward's image or its own, with its ingress, DNS and database. Otherwise they can wait for Sigward while Sigward waits for them.
+  # Sigward's image or its own, with its ingress, DNS and database. Also add those of other admission webhooks with
+  # `failurePolicy: Fail` that are called for Sigward's Pods. Otherwise they can wait for Sigward while Sigward waits for them.
   excludedNamespaces: [kube-system]
   # Whether the namespaces of `platform` (files/platforms.yaml) are excluded too. FirstInstall: those that exist at `helm install`;
   # upgrades add none, and tools that render without a cluster (Argo CD) exclude none. Always: the list `namespaces`.
@@ -341,7 +342,7 @@ networkPolicy:
   # (ipBlock), and add the Pods of `helm test`. If empty, every Pod may reach it and send requests.
   webhookFrom: []
   # Clients that may reach metrics and health checks, as peers of a NetworkPolicy. If empty, everybody may. Most network plugins
-  # always admit the kubelet's probes.
+  # always admit the kubelet's probes. Include the API servers, through which `kubectl sigward status` reads the metrics.
   metricsFrom: []
   # Destinations that the Pods may reach, as egress rules of a NetworkPolicy. If empty, there is no limit. Sigward needs DNS, the
   # API server, registries, the repositories of trusted roots, and the KMS or AWS Signer if a policy names them.
@@ -363,7 +364,7 @@ prometheusRule:
   # Labels of the PrometheusRule, by which your Prometheus selects it.
   labels: {}
   # Labels that are added to each alert, for example for the routes of your Alertmanager. Unless you set `namespace`
-  # here, it is the namespace of the release.
+  # here, it is the namespace of the release. The alerts for teams always have the namespace of their workload.
   alertLabels: {}
   # Address of the directory `docs` of Sigward's repository, or of your copy. With it, each alert has a `runbook_url`.
   manualUrl: ""

@@ -27,7 +27,10 @@ _ORPHAN_SECONDS: Final = 3600.0
 
 
 class Telemetry:
-    """All metrics. Labels have few values: none contains an image, a user, or a host that a request names."""
+    """All metrics. Labels have few values: none contains an image, a user, or a host that a request names.
+
+    The metrics of `_add_single_workloads` are the exception, and have series only if a setting asks for them.
+    """
 
     def __init__(self) -> None:
         self.registry = registry = CollectorRegistry()
@@ -37,8 +40,7 @@ class Telemetry:
         self._stage_series: dict[str, Histogram] = {}
         self._existing: list[tuple[Counter, str, Container[str]]] = []  # a label, and the objects that it can name
         self._orphaned_at: dict[tuple[Counter, tuple[str, ...]], float] = {}  # monotonic seconds, by series
-        ProcessCollector(registry=registry)
-        Info("sigward_build", "The running version.", registry=registry).info({"version": __version__})
+        self._add_process(registry)
         self._add_admission(registry)
         self._add_lookups(registry)
         self._add_shared_cache(registry)
@@ -46,6 +48,10 @@ class Telemetry:
         self._add_events(registry)
         self._add_trusted_roots(registry)
         self._add_feeds(registry)
+
+    def _add_process(self, registry: CollectorRegistry) -> None:
+        ProcessCollector(registry=registry)
+        Info("sigward_build", "The running version.", registry=registry).info({"version": __version__})
 
     def _add_admission(self, registry: CollectorRegistry) -> None:
         self.admissions = Counter(
@@ -267,6 +273,7 @@ class Telemetry:
         self._add_installation(registry)
         self._add_resources(registry)
         self._add_workloads(registry)
+        self._add_single_workloads(registry)
         self._add_reverification(registry)
         self._add_shared_evidence(registry)
 
@@ -377,6 +384,28 @@ class Telemetry:
             registry=registry,
         )
 
+    def _add_single_workloads(self, registry: CollectorRegistry) -> None:
+        # The label is not `namespace`, because a scrape would rename that to `exported_namespace`.
+        names, counts = ("workload_namespace", "workload", "owner", "image"), ("other_images", "omitted")
+        self.workload_deadline = Gauge(
+            "sigward_workload_deadline_timestamp_seconds",
+            "The earliest deadline of a workload.",
+            (*names, "cause", "idle", "conditional", "why", "next", *counts),
+            registry=registry,
+        )
+        self.workload_failing = Gauge(
+            "sigward_workload_failing",
+            "1 for a failing workload, with its worst image.",
+            (*names, "state", "reason", *counts),
+            registry=registry,
+        )
+        self.workloads_without_series = Gauge(
+            "sigward_workloads_without_series",
+            "Workloads that the limit of 1,000 series leaves out, by problem (deadline, failing).",
+            ("problem",),
+            registry=registry,
+        )
+
     def _add_reverification(self, registry: CollectorRegistry) -> None:
         self.unavailable_registries = Gauge(
             "sigward_unavailable_registries", "Registries of running images that do not respond.", registry=registry
@@ -435,6 +464,9 @@ class Telemetry:
             self.workloads_with_deadline,
             self.idle_workloads_with_deadline,
             self.workloads_unknown,
+            self.workload_deadline,
+            self.workload_failing,
+            self.workloads_without_series,
             self.broken_policies,
             self.listing_share,
         ):

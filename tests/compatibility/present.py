@@ -9,6 +9,7 @@ from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings, parse
 from controller.base.telemetry import Telemetry
 from controller.policy.lint import RULES
+from controller.tools.signing.telemetry import SigningTelemetry
 
 
 def codes() -> list[str]:
@@ -46,7 +47,7 @@ def read_settings(document: object) -> dict[str, Any]:
 
 
 def metrics() -> list[Any]:
-    """Return the Prometheus collectors of a replica and of the operator."""
+    """Return the Prometheus collectors of a replica, the operator and the signing service."""
     telemetry = Telemetry()
     telemetry.add_operator_metrics()
-    return list(telemetry.registry._collector_to_names)
+    return [*telemetry.registry._collector_to_names, *SigningTelemetry().registry._collector_to_names]

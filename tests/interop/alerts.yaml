@@ -565,3 +565,47 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardWorkloadsDenied", alertstate="firing", severity="warning"})', eval_time: 40m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(ALERTS{alertname="SigwardCredentialsRejected", alertstate="firing", severity="critical"})', eval_time: 70m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: an add-on can deadlock with Sigward, the leader changes, and then its namespace is excluded
+    interval: 1m
+    input_series:
+      - {series: 'sigward_cold_start_risks{instance="o",cause="webhook"}', values: '0x19 1x19 stale'}
+      - {series: 'sigward_cold_start_risks{instance="o",cause="network_plugin"}', values: '0x39 stale'}
+      - {series: 'sigward_cold_start_risks{instance="p",cause="webhook"}', values: '_x42 1x9 0x20'}
+    alert_rule_test:
+      - {eval_time: 34m, alertname: SigwardColdStartDeadlock}
+      - eval_time: 43m
+        alertname: SigwardColdStartDeadlock
+        exp_alerts:
+          - exp_labels: {severity: warning, cause: webhook}
+            exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardcoldstartdeadlock
+              summary: Sigward and another add-on can keep each other from starting (webhook).
+              description: >-
+                If all their Pods are lost, for example when all nodes are replaced, neither comes back, and no Pod starts outside the
+                excluded namespaces. kubectl sigward status names the add-on and the remedy.
+      - {eval_time: 53m, alertname: SigwardColdStartDeadlock}
+
+  - name: a workload has a deadline, then it is refused, and then so many fail that some get no series
+    interval: 1m
+    input_series:
+      - {series: 'sigward_workload_deadline_timestamp_seconds{workload_namespace="shop",workload="Job/a",cause="Grace"}', values: '1200x19 stale'}
+      - series: 'sigward_workload_failing{workload_namespace="shop",workload="Job/a",owner="ann",image="a:1@sha256:12",state="CannotStart",reason="no scan",other_images="1",omitted="0"}'
+        values: '_x20 1x40'
+      - {series: 'sigward_workloads_without_series{problem="failing"}', values: '0x29 7x30'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: SigwardTeamWorkloadFailing}
+      - eval_time: 25m
+        alertname: SigwardTeamWorkloadFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, workload_namespace: shop, workload: Job/a, owner: ann, state: CannotStart}
+            exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardteamworkloadfailing
+              summary: Job/a in shop cannot start, because its Pods are refused.
+              description: >-
+                `a:1`: no scan. Other failing images of this workload: 1. For all causes and the next steps, run `sigward verify --running -n shop`.
+      - {eval_time: 30m, alertname: SigwardTeamDeadline}
+      - {eval_time: 40m, alertname: SigwardWorkloadMetricsIncomplete}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardTeamDeadline", alertstate="firing"})', eval_time: 25m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="SigwardWorkloadMetricsIncomplete", alertstate="firing"})', eval_time: 50m, exp_samples: [{labels: '{}', value: 1}]}

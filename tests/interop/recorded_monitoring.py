@@ -9,7 +9,7 @@ import json
 import math
 import subprocess
 import time
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from operator import itemgetter
@@ -152,10 +152,17 @@ async def monitoring(folder: Path, recordings: list[Recording]) -> AsyncIterator
     (folder / "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
     used = json.dumps([rules, _panels()])
     _store(folder, (sample for each in recordings for sample in each.samples(changed_at[each.name], used)))
-    async with _receivers() as (address, received):
+    received: dict[str, list[dict[str, Any]]] = {"sigward": [], "nobody": []}
+
+    async def receive(request: web.Request) -> web.Response:
+        notification = await request.json()
+        received[notification["receiver"]] += notification["alerts"]
+        return web.Response()
+
+    async with serving(receive) as address:
         with ExitStack() as stack:
-            alertmanager = stack.enter_context(_alertmanager(folder, address))
-            port = stack.enter_context(_prometheus(folder, alertmanager))
+            alerts_port = stack.enter_context(alertmanager(folder, _routing(address)))
+            port = stack.enter_context(prometheus(folder, alerts_port, {"global": {"evaluation_interval": "4s"}}))
             async with ClientSession(f"http://127.0.0.1:{port}") as session:
                 yield Monitoring(session, changed_at, received)
 
@@ -187,32 +194,30 @@ def _store(folder: Path, samples: Iterable[tuple[str, int, float]]) -> None:
 
 
 @asynccontextmanager
-async def _receivers() -> AsyncIterator[tuple[str, Mapping[str, list[dict[str, Any]]]]]:
-    received: dict[str, list[dict[str, Any]]] = {"sigward": [], "nobody": []}
-
-    async def receive(request: web.Request) -> web.Response:
-        notification = await request.json()
-        received[notification["receiver"]] += notification["alerts"]
-        return web.Response()
-
+async def serving(receive: Callable[[web.Request], Awaitable[web.Response]]) -> AsyncIterator[str]:
+    """Pass every POST request to `receive`, and yield the server's URL."""
     application = web.Application()
-    application.router.add_post("/", receive)
+    application.router.add_post("/{path:.*}", receive)
     runner = web.AppRunner(application)
     await runner.setup()
     try:
         await web.TCPSite(runner, "127.0.0.1", 0).start()
-        yield f"http://127.0.0.1:{runner.addresses[0][1]}/", received
+        yield f"http://127.0.0.1:{runner.addresses[0][1]}/"
     finally:
         await runner.cleanup()
 
 
-def _alertmanager(folder: Path, receiver: str) -> AbstractContextManager[str]:
+def _routing(receiver: str) -> dict[str, Any]:
     """The route is the one that the Prometheus operator makes of an AlertmanagerConfig in the release's namespace."""
     by_namespace = {"receiver": "sigward", "matchers": [f'namespace="{chart.NAMESPACE}"']}
-    configuration = {
+    return {
         "route": {"receiver": "nobody", "group_by": ["..."], "group_wait": "0s", "routes": [by_namespace]},
         "receivers": [{"name": name, "webhook_configs": [{"url": receiver}]} for name in ("sigward", "nobody")],
     }
+
+
+def alertmanager(folder: Path, configuration: Mapping[str, Any]) -> AbstractContextManager[str]:
+    """Run Alertmanager, and yield its port."""
     (folder / "alertmanager.yaml").write_text(yaml.safe_dump(configuration))
     command = [
         str(tools.find("prometheus-alertmanager")),
@@ -224,9 +229,10 @@ def _alertmanager(folder: Path, receiver: str) -> AbstractContextManager[str]:
     return tools.started(command, folder, _LISTENING)
 
 
-def _prometheus(folder: Path, alertmanager_port: str) -> AbstractContextManager[str]:
+def prometheus(folder: Path, alertmanager_port: str, more: Mapping[str, Any]) -> AbstractContextManager[str]:
+    """Run Prometheus with the folder's `rules.yaml` and `more` configuration, and yield its port."""
     configuration = {
-        "global": {"evaluation_interval": "4s"},
+        **more,
         "rule_files": ["rules.yaml"],
         "alerting": {"alertmanagers": [{"static_configs": [{"targets": [f"127.0.0.1:{alertmanager_port}"]}]}]},
     }

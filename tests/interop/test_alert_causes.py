@@ -18,6 +18,7 @@ from controller.base.settings import CacheSettings, RootSettings, SecondOpinion,
 from controller.base.settings.operator import CertificateSettings, ReverificationSettings
 from controller.gate.pipeline.gate import Gate
 from controller.operator.process import OperatorProcess
+from controller.operator.reverification import workload_metrics
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
@@ -402,6 +403,26 @@ async def the_key_of_a_running_image_is_withdrawn(site: Site) -> None:
     site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
     await site.working_operator()
     put(site.api, policy(authorities=[authority("next", signing_key("next"))]))
+
+
+FOR_TEAMS = ReverificationSettings(delay=0.05, follow=0.05, workload_metrics=True)
+
+
+@cause_of("SigwardTeamDeadline")
+async def the_key_of_a_teams_image_expires_next_week(site: Site) -> None:
+    site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
+    await site.working_operator(reverification=FOR_TEAMS)
+    expiring = {"name": "release", "keys": [{"pem": KEY.public_pem, "notAfter": format_time(time.time() + 7 * DAY)}]}
+    put(site.api, policy(authorities=[expiring]))
+
+
+@cause_of("SigwardTeamWorkloadFailing", "SigwardWorkloadMetricsIncomplete")
+async def more_teams_run_an_unsigned_image_than_there_are_series(site: Site) -> None:
+    site.monkeypatch.setattr(workload_metrics, "_MOST_SERIES", 1)
+    await site.working_operator(reverification=FOR_TEAMS)
+    for team in ("shop", "pay"):
+        put(site.api, named(team))
+        site.api.put("pods", running_pod("web", str(site.image(team, signed=False).pinned), namespace=team))
 
 
 @cause_of("SigwardImagesRenamed")

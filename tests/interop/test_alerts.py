@@ -136,14 +136,29 @@ def test_every_query_of_the_dashboard_is_valid(promtool: str, tmp_path: Path) ->
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+def warnings_of_the_first_tile() -> str:
+    """Return the tile's case for warnings. Without the metrics of an operator, the whole tile would be "unknown"."""
+    dashboard = json.loads(ALERTS.with_name("dashboard.json").read_text(encoding="utf-8"))
+    (tile,) = (panel["targets"][0]["expr"] for panel in dashboard["panels"] if panel["title"] == "Is anything wrong?")
+    return str(tile[tile.index("(vector(1) and") : tile.rindex(" or (vector(0) and")])
+
+
+@pytest.mark.parametrize(("risks", "warns"), [("1", True), ("0", False), ("_", False)])
+def test_the_dashboard_warns_of_a_deadlock_and_ignores_an_absent_result(
+    promtool: str, tmp_path: Path, risks: str, *, warns: bool
+) -> None:
+    check = {"expr": warnings_of_the_first_tile(), "exp_samples": [{"labels": "{}", "value": 1}] if warns else []}
+    series = {"series": 'sigward_cold_start_risks{cause="webhook"}', "values": risks}
+    scene = {"interval": "1m", "input_series": [series], "promql_expr_test": [{"eval_time": "0m", **check}]}
+    done = run_promtool(promtool, tmp_path, "groups: []", yaml.safe_dump({"tests": [scene]}))
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 @pytest.mark.parametrize(("days_left", "lifetime", "warns"), [(13, 90, True), (15, 90, False), (5, 7, False), (1, 7, True)])
 def test_the_dashboard_warns_of_the_certificate_when_the_alert_fires(
     promtool: str, tmp_path: Path, days_left: int, lifetime: int, *, warns: bool
 ) -> None:
-    dashboard = json.loads(ALERTS.with_name("dashboard.json").read_text(encoding="utf-8"))
-    (tile,) = (panel["targets"][0]["expr"] for panel in dashboard["panels"] if panel["title"] == "Is anything wrong?")
-    # Without the metrics of an operator, the tile is "unknown". So evaluate only its case for warnings.
-    warnings = tile[tile.index("(vector(1) and") : tile.rindex(" or (vector(0) and")]
+    warnings = warnings_of_the_first_tile()
     days = {"sigward_certificate_expiry_timestamp_seconds": days_left, "sigward_certificate_lifetime_seconds": lifetime}
     expected = {"eval_time": "20m", "exp_samples": [{"labels": "{}", "value": 1}] if warns else []}
     scene = {

@@ -1,5 +1,5 @@
 # docs/guides/operations/alerts.md describes what to do about each alert, and tests/interop/alerts.yaml tests when it fires. The template adds the label
-# `namespace` and the annotation `runbook_url`. Only the operator has the metric sigward_leader.
+# `namespace` where a rule has none, and the annotation `runbook_url`. Only the operator has the metric sigward_leader.
 #
 # A counter appears with its first failure, which increase() does not count. So an alert about single failures has three parts: the counter has grown, or an
 # earlier scrape of its process did not have it, or its process has just started. A counter that is only new to Prometheus meets none of them (ADR 0095).
@@ -332,6 +332,17 @@ groups:
             {{ .Labels.what }}: {{ .Labels.repair }}
             {{- else }} kubectl sigward status prints the commands.
             {{- end }}
+      - alert: SigwardColdStartDeadlock
+        # The range bridges a change of the leader, whose first check takes a moment.
+        expr: max by (cause) (last_over_time(sigward_cold_start_risks[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardcoldstartdeadlock
+          summary: Sigward and another add-on can keep each other from starting ({{ $labels.cause }}).
+          description: >-
+            If all their Pods are lost, for example when all nodes are replaced, neither comes back, and no Pod starts outside the
+            excluded namespaces. kubectl sigward status names the add-on and the remedy.
       - alert: SigwardOperatorCannotWrite
         # Single conflicts, and objects that were just deleted, are normal.
         expr: >-
@@ -436,3 +447,72 @@ groups:
           runbook: docs/guides/operations/alerts.md#sigwardnotificationsfail
           summary: Notifications do not reach their receiver.
           description: Admission does not depend on it. The receiver's address or certificate is wrong, or there are too many notifications.
+      - alert: SigwardWorkloadMetricsIncomplete
+        expr: max by (problem) (sigward_workloads_without_series) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardworkloadmetricsincomplete
+          summary: The alerts for teams leave out {{ $value }} workloads, because over 1,000 have this problem ({{ $labels.problem }}).
+          description: Some teams may get no message. kubectl sigward status --failing lists the workloads.
+  # These two need the setting reverification.workloadMetrics, and carry the namespace of the workload (ADR 0113).
+  #
+  # The range bridges a change of the leader. It is longer than `for`, so the alert for a failure fires before the alert for its deadline ends.
+  # The empty labels keep the details out of an alert's identity, so that a new tag or finding changes its text and does not resolve it.
+  # Two series with the same identity would fail the whole rule, so bottomk and topk select one, preferably a current one.
+  - name: sigward.teams
+    rules:
+      - alert: SigwardTeamDeadline
+        expr: >-
+          min by (workload_namespace, workload, owner, cause, image, idle, conditional, why, next, other_images, omitted) (
+            bottomk by (workload_namespace, workload, owner, cause) (1,
+              sigward_workload_deadline_timestamp_seconds or on (workload_namespace, workload, owner, cause)
+              last_over_time(sigward_workload_deadline_timestamp_seconds[10m])))
+        for: 5m
+        labels:
+          severity: warning
+          namespace: "{{ $labels.workload_namespace }}"
+          image: ""
+          idle: ""
+          conditional: ""
+          why: ""
+          next: ""
+          other_images: ""
+          omitted: ""
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardteamdeadline
+          summary: >-
+            {{ $labels.workload }} in {{ $labels.workload_namespace }}{{ if eq $labels.idle "true" }}, which is scaled to zero,{{ end }}
+            {{ if eq $labels.conditional "true" }}may{{ else }}will{{ end }} be refused from
+            {{ $value | humanizeTimestamp | reReplaceAll " [+]0000" "" }}.
+          description: >-
+            The image is `{{ reReplaceAll "@sha.*" "" $labels.image }}`, and the cause is that {{ $labels.why }}. Next: {{ $labels.next }}.
+            For all findings, run `sigward explain -n {{ $labels.workload_namespace }} {{ $labels.image }}`.
+            {{- if ne $labels.other_images "0" }} Other images of this workload with a deadline: {{ $labels.other_images }}.{{ end }}
+            {{- if ne $labels.omitted "0" }} More workloads with a deadline in this namespace, not listed: {{ $labels.omitted }}.{{ end }}
+            {{- if or (ne $labels.other_images "0") (ne $labels.omitted "0") }} `sigward report -n {{ $labels.workload_namespace }} -o markdown` lists them.{{ end }}
+      - alert: SigwardTeamWorkloadFailing
+        expr: >-
+          max by (workload_namespace, workload, owner, state, image, reason, other_images, omitted) (
+            topk by (workload_namespace, workload, owner, state) (1,
+              sigward_workload_failing or on (workload_namespace, workload, owner, state) last_over_time(sigward_workload_failing[10m])))
+        for: 5m
+        labels:
+          severity: warning
+          namespace: "{{ $labels.workload_namespace }}"
+          image: ""
+          reason: ""
+          other_images: ""
+          omitted: ""
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardteamworkloadfailing
+          summary: >-
+            {{ $labels.workload }} in {{ $labels.workload_namespace }}
+            {{ if eq $labels.state "CannotStart" }}cannot start, because its Pods are refused.
+            {{- else if eq $labels.state "CannotRestart" }}cannot restart, because new Pods are refused.
+            {{- else }}fails a policy, and would be refused if that were enforced for it.{{ end }}
+          description: >-
+            {{ with $labels.image }}`{{ reReplaceAll "@sha.*" "" . }}`: {{ end }}{{ $labels.reason }}.
+            {{- if ne $labels.other_images "0" }} Other failing images of this workload: {{ $labels.other_images }}.{{ end }}
+            {{- if ne $labels.omitted "0" }} More failing workloads in this namespace, not listed: {{ $labels.omitted }}.{{ end }}
+            For all causes and the next steps, run `sigward verify --running -n {{ $labels.workload_namespace }}`.

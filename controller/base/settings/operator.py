@@ -77,6 +77,10 @@ class ReverificationSettings(SettingsPart):
         max_length=16,
         description="Labels of a Pod or its namespace. `status --failing` shows the first that exists as the owner.",
     )
+    workload_metrics: bool = Field(
+        default=False,
+        description="Export a series for each workload that fails or has a deadline, so that alerts can reach its team.",
+    )
     history: bool = Field(default=True, description="Store the signers of running images, and report changes.")
     reports: bool = Field(
         default=True, description="Write PolicyReports or OpenReports, if their definitions are installed."

@@ -132,6 +132,10 @@ class Deadlines:
             self._most_urgent = list({(each.namespace, each.workload): each for each in last_first}.values())
         return self._list
 
+    def in_namespace(self, namespace: str) -> Sequence[Announcement]:
+        """Return the deadlines of one namespace."""
+        return self._by_namespace.get(namespace, ())
+
     def _count(self, cause: DeadlineCause, *, urgent: bool, idle: bool) -> int:
         self.current()
         now = self._clock()

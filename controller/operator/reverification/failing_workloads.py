@@ -9,7 +9,7 @@ import gzip
 import hashlib
 import zlib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import zip_longest
 from typing import Any, Final, get_args
 
@@ -113,6 +113,13 @@ class WorkloadList(msgspec.Struct, frozen=True):
         """Whether no workload was left out, and no image was cut off."""
         # In a list of version 0.3.0, only the counts show that it was cut off.
         return (self.complete or self.counts_all) and not self.is_cut_off and count_by_namespace(self.images) == self.counts
+
+
+class LastFailures(msgspec.Struct, frozen=True):
+    """The failing images that an earlier leader has stored, and whether these are all."""
+
+    images: Sequence[FailingImage] = ()
+    is_complete: bool = False
 
 
 def resource_versions(objects: Iterable[tuple[str, Mapping[str, Any]]]) -> dict[str, dict[str, str]]:

@@ -44,7 +44,6 @@ from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
-from controller.json_models.status_models import FailingImage
 from controller.kube.client import ClusterClient
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
@@ -53,6 +52,7 @@ from controller.messages.states import with_missing_feeds
 from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.changes import Change, Rules
 from controller.operator.reverification.deadlines import Deadlines
+from controller.operator.reverification.failing_workloads import LastFailures
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.idle_workloads import IdleWorkloads
 from controller.operator.reverification.listing import ALL, Listing
@@ -175,8 +175,9 @@ class Reverification:
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
         self.evidence_as_of: float | None = None
 
-    async def run(self, last_list: Sequence[FailingImage] | None) -> None:
-        """Verify Pods until canceled. `last_list` has the failing images of an earlier leader, if it knew them all."""
+    async def run(self, last: LastFailures) -> None:
+        """Verify Pods until canceled. `last` has the failing images of an earlier leader."""
+        self._summaries.inherit(last.images)
         loops = [self._listing.run, self._start_rounds, self._work, self._publish_news, self._probes.run, self._idle.run]
         if self._reports is not None:
             loops.append(partial(self._reports.run, self._summaries.reported_namespaces, self._summaries.report_results))
@@ -184,7 +185,7 @@ class Reverification:
             self._rules = self._present_rules()
             self._table.reads = self._idle.table.reads = ReadsByNamespace(self._rules.snapshot.policies)
             await self._begin_round(Cause.START)
-            self._summaries.begin(last_list)
+            self._summaries.begin(last.images if last.is_complete else None)
             self._unpublished |= self._summaries.unfinished
             await asyncio.gather(*(run_with_restarts("reverification", loop) for loop in loops), return_exceptions=True)
         finally:

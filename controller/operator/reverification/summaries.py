@@ -25,6 +25,7 @@ from controller.operator.reverification.results import Tally, WorkloadImage
 from controller.operator.reverification.rounds import Owed
 from controller.operator.reverification.table import NamespaceRows, Table
 from controller.operator.reverification.totals import Totals
+from controller.operator.reverification.workload_metrics import WorkloadMetrics
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.compiled import Namespace, Snapshot
 
@@ -65,6 +66,7 @@ class Summaries:
         self._telemetry = telemetry
         self._new_failures = NewFailures(warnings)
         self._deadlines = deadlines
+        self._workload_metrics = WorkloadMetrics(telemetry) if settings.reverification.workload_metrics else None
         self._last_list: Sequence[FailingImage] = ()
         self._report_hashes: dict[str, int] = {}
         # These three have only the namespaces with such a problem.
@@ -77,6 +79,11 @@ class Summaries:
         self.totals = Totals()
         self._account = Account()
 
+    def inherit(self, stored: Sequence[FailingImage]) -> None:
+        """Export the workloads of an earlier leader's list, even if it is incomplete. Call it before Pods are listed."""
+        if self._workload_metrics:
+            self._workload_metrics.inherit(stored, self._deadlines.current().entries)
+
     def begin(self, last_list: Sequence[FailingImage] | None) -> None:
         """Begin the first round. `last_list` has the failing images of an earlier leader, if it knew them all."""
         self._last_list = last_list or ()
@@ -84,6 +91,7 @@ class Summaries:
             *self._table.namespaces,
             *(image.namespace for image in self._last_list),
             *self._deadlines.begin(),
+            *(self._workload_metrics.namespaces() if self._workload_metrics else ()),
         }
         self._new_failures.inherit(last_list, self._table)
 
@@ -114,6 +122,9 @@ class Summaries:
         unevaluated = {f"{row.owner.kind}/{row.owner.name}" for key, row in idle.rows.items() if key not in idle.judged}
         idle_tally = self._tally(idle, labels, is_idle=True)
         self._deadlines.update(name, tally, IdleResults(idle_tally, unevaluated), is_pending=bool(owed))
+        if self._workload_metrics:
+            deadlines = self._deadlines.in_namespace(name)
+            self._workload_metrics.update(name, tally.failures.values(), deadlines, is_pending=bool(owed))
         self._set_possible_refusals(name, tally.possible_refusals() + idle_tally.possible_refusals())
         if name in self.unfinished and not owed:
             self.unfinished.remove(name)
@@ -164,6 +175,8 @@ class Summaries:
         telemetry, totals, account = self._telemetry, self.totals, self._account
         if self._problems is None:
             self._problems = self._export_problems()
+        if self._workload_metrics:
+            self._workload_metrics.export()
         telemetry.unauthorized_namespaces.set(len(self._unauthorized))
         for verdict in Verdict:
             telemetry.running_images.labels(verdict).set(totals.verdicts[verdict])

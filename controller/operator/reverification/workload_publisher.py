@@ -8,13 +8,12 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import SigwardError
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.json_models.status_models import FailingImage, OutageCoverage
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.policies import SIGWARD_RESOURCES, PolicyWatch
@@ -22,9 +21,12 @@ from controller.kube.responses import FORBIDDEN, NOT_FOUND
 from controller.kube.writer import Writer
 from controller.operator.reverification import failing_workloads, stored_deadlines
 from controller.operator.reverification.deadlines import Deadlines
-from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList
+from controller.operator.reverification.failing_workloads import REWRITE, Basis, LastFailures, WorkloadList
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.compiled import Namespace, Snapshot
+
+if TYPE_CHECKING:
+    from controller.json_models.status_models import OutageCoverage
 
 _RETRY: Final = 15.0
 """Seconds after which a failed write is repeated."""
@@ -109,11 +111,11 @@ class WorkloadPublisher:
                 async with asyncio.timeout(self._write_due - time.monotonic()):
                     await self.changed.wait()
 
-    async def last_failures(self) -> Sequence[FailingImage] | None:
-        """Return the failing images that the previous leader knew; None if its list is missing, unreadable or incomplete."""
+    async def last_failures(self) -> LastFailures:
+        """Return the failing images of the previous leader; an incomplete result if its list is missing or unreadable."""
         with contextlib.suppress(SigwardError):  # `run` logs the error
             await self._read_old()
-        return self._old.images if self._old and self._old.has_all_failures else None
+        return LastFailures(self._old.images, self._old.has_all_failures) if self._old else LastFailures()
 
     async def _read_old(self) -> None:
         """Read the stored list once. Only an error that may pass is raised, so that the list is not overwritten unread."""

@@ -21,7 +21,13 @@ from controller.kube.policies import PolicyWatch
 from controller.kube.writer import Writer
 from controller.operator.reverification.deadline_news import Announcers
 from controller.operator.reverification.deadlines import Deadlines
-from controller.operator.reverification.failing_workloads import WorkloadList, count_by_namespace, decode, encode
+from controller.operator.reverification.failing_workloads import (
+    LastFailures,
+    WorkloadList,
+    count_by_namespace,
+    decode,
+    encode,
+)
 from controller.operator.reverification.workload_publisher import WorkloadPublisher
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.snapshot import compile_policies
@@ -174,16 +180,17 @@ async def test_the_last_list_survives_restarts_until_its_namespace_is_finished(
     shop = frozenset({"shop"})
     put_lease(api)
     first = WorkloadList(lacks != "workloads", count_by_namespace(old), old, written_at=1000.0)
-    store(api, first, limit=2 if lacks == "an image" else 3)
+    kept = old[:2] if lacks == "an image" else old
+    store(api, first, limit=len(kept))
     async with publishing(api, tmp_path):
         shown = (await sigward("status", "--failing", "pay", "-o", "json")).document
         assert (shown["exitCode"], shown["old"], shown["asOf"], len(shown["images"])) == (3, True, format_time(1000), 1)
     async with publishing(api, tmp_path, is_first_round=True, pending=shop, unfinished=shop) as publisher:
-        assert await publisher.last_failures() == (old if lacks == "nothing" else None)
+        assert await publisher.last_failures() == LastFailures(kept, lacks == "nothing")
         assert (await codes(), stored(api).complete, stored(api).old_at) == ([3, 0, 3], False, 1000)
     new = {(Regarding("apps/v1", "Deployment", "web", "shop"), "d"): failure("shop", "d")}
     async with publishing(api, tmp_path, failures=new, pending=frozenset({"pay"})) as publisher:
-        assert await publisher.last_failures() == (old[1:] if lacks == "nothing" else None)
+        assert await publisher.last_failures() == LastFailures(kept[1:], lacks == "nothing")
         assert (await codes(), stored(api).complete) == ([1, 3, 3], False)
     async with publishing(api, tmp_path) as publisher:
-        assert await publisher.last_failures() == list(new.values())
+        assert await publisher.last_failures() == LastFailures(list(new.values()), is_complete=True)

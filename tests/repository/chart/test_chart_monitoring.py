@@ -12,6 +12,7 @@ from helm_python import HelmValuesError
 
 from controller.base.telemetry import Telemetry
 from controller.operator.webhooks import reachability
+from controller.tools.signing.telemetry import SigningTelemetry
 from tests.support.drivers import chart
 
 ROOT = Path(__file__).parents[3]
@@ -24,12 +25,14 @@ def exposed() -> set[str]:
     telemetry = Telemetry()
     telemetry.add_operator_metrics()
     ends = {"counter": ("_total",), "histogram": ("_bucket", "_sum", "_count"), "gauge": ("",), "info": ("_info",)}
-    return {f"{family.name}{end}" for family in telemetry.registry.collect() for end in ends[family.type]}
+    families = (*telemetry.registry.collect(), *SigningTelemetry().registry.collect())
+    return {f"{family.name}{end}" for family in families for end in ends[family.type]}
 
 
 def alerts() -> Iterator[dict[str, Any]]:
-    for group in yaml.safe_load((chart.CHART / "files" / "alerts.yaml").read_text(encoding="utf-8"))["groups"]:
-        yield from group["rules"]
+    for file in ("alerts.yaml", "signing-alerts.yaml"):
+        for group in yaml.safe_load((chart.CHART / "files" / file).read_text(encoding="utf-8"))["groups"]:
+            yield from group["rules"]
 
 
 def test_alerts_use_existing_metrics() -> None:
@@ -95,7 +98,23 @@ def rendered(**values: Any) -> list[dict[str, Any]]:
 
 @pytest.mark.parametrize(("labels", "expected"), [({"team": "a"}, chart.NAMESPACE), ({"namespace": "ops"}, "ops")])
 def test_every_alert_has_a_namespace(labels: dict[str, str], expected: str) -> None:
-    assert {rule["labels"]["namespace"] for rule in rendered(alertLabels=labels)} == {expected}
+    for rule in rendered(alertLabels=labels):
+        is_for_teams = rule["alert"].startswith("SigwardTeam")
+        assert rule["labels"]["namespace"] == ("{{ $labels.workload_namespace }}" if is_for_teams else expected)
+
+
+@pytest.mark.parametrize(
+    ("is_on", "network", "warns"),
+    [
+        (True, {}, True),
+        (True, {"enabled": False, "metricsFrom": [{"podSelector": {}}]}, True),
+        (True, {"metricsFrom": [{"podSelector": {}}]}, False),
+        (False, {}, False),
+    ],
+)
+def test_the_notes_warn_if_every_pod_can_read_the_workloads(network: dict[str, Any], *, is_on: bool, warns: bool) -> None:
+    values = {"settings": {"reverification": {"workloadMetrics": is_on}}, "networkPolicy": network}
+    assert ("every Pod can read the metrics" in chart.texts(values)["NOTES.txt"]) is warns
 
 
 @pytest.mark.parametrize("address", ["https://example.com/v1/docs", "https://example.com/v1/docs/"])

@@ -6,6 +6,7 @@ from pathlib import Path
 from prometheus_client.metrics import MetricWrapperBase
 
 from controller.base.telemetry import Telemetry
+from controller.tools.signing.telemetry import SigningTelemetry
 
 GUIDE = Path(__file__).parents[3] / "docs/reference/metrics.md"
 ROW = re.compile(r"^\| `(sigward_\w+)(?:\{([\w, ]*)\})?` \| (\w+) \| (.+) \|$", re.MULTILINE)
@@ -19,7 +20,7 @@ def test_every_metric_is_in_the_guide_and_nothing_else() -> None:
     written = {(name, tuple(filter(None, labels.split(", "))), kind, meaning) for name, labels, kind, meaning in found}
     known = {
         (f"{each._name}{ENDINGS.get(str(each._type), '')}", tuple(each._labelnames), each._type, each._documentation)
-        for each in telemetry.registry._collector_to_names
+        for each in (*telemetry.registry._collector_to_names, *SigningTelemetry().registry._collector_to_names)
         if isinstance(each, MetricWrapperBase)
     }
     assert written == known
