@@ -87,7 +87,8 @@ def test_the_alert_for_a_burst_names_the_signer_and_the_number(promtool: str, tm
     series = {"series": 'sigward_signing_steps_total{signer="release", step="Signed"}', "values": f"0x{8 * DAY} 100x12"}
     annotations = {
         "runbook": "docs/guides/operations/alerts.md#sigwardsigningunusualvolume",
-        "summary": "Signer release has signed 100 images in an hour, over three times as many as in any hour of its last week.",
+        "summary": "Signer release has signed 100 images in an hour, "
+        "over three times as many as in any hour of its last week.",
         "description": "Check that this is intended. kubectl get signingrequests -A lists the images, and the audit log "
         "names the requesters and approvers.",
     }

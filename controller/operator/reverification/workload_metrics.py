@@ -51,7 +51,7 @@ class _Series(Struct, Generic[_Entry]):
 
     def labels(self, *details: str) -> tuple[str, ...]:
         entry = self.entry
-        names = (as_label(name, _NAME_BYTES) for name in (entry.workload, entry.owner, entry.image))
+        names: list[str] = [as_label(name, _NAME_BYTES) for name in (entry.workload, entry.owner, entry.image)]
         return entry.namespace, *names, *details, str(self.other_images), str(self.omitted)
 
 

@@ -115,7 +115,7 @@ def test_status_can_read_the_longest_metrics(character: str) -> None:
     ]
     operator.metrics.inherit(
         [failure("", "WouldBeRefused", reason=text, **each) for each in names],
-        [deadline("", why=text, next=text, cause="SignatureExpiry", **each) for each in names],
+        [deadline("", 1e9, why=text, next=text, cause="SignatureExpiry", **each) for each in names],
     )
     for_other_metrics = 512 * 1024
     assert (len(operator.failing()), len(operator.deadlines())) == (1000, 1000)
