@@ -17,6 +17,7 @@ from controller.base.net.webhook_ca import issue, new_ca
 from controller.base.settings import CacheSettings, RootSettings, SecondOpinion, Settings, parse
 from controller.base.settings.operator import CertificateSettings, ReverificationSettings
 from controller.gate.pipeline.gate import Gate
+from controller.operator.cold_start import watch as cold_start_watch
 from controller.operator.process import OperatorProcess
 from controller.operator.reverification import workload_metrics
 from controller.tools.demo import payloads
@@ -58,6 +59,7 @@ from tests.support.signers.forgery import forged, signatures_unchecked
 from tests.support.signers.keyless import trust_root_of, trusting
 from tests.support.signers.keys import signing_key
 from tests.support.signers.sigstore import PrivateSigstore
+from tests.support.tables.add_ons import KUEUE, AddOn
 
 pytestmark = pytest.mark.interop
 
@@ -389,6 +391,14 @@ async def the_operator_may_not_renew_its_lease(site: Site) -> None:
 async def the_webhook_configuration_is_deleted(site: Site) -> None:
     await site.working_operator()
     site.api.delete(VALIDATING, "sigward")
+
+
+@cause_of("SigwardColdStartDeadlock")
+async def kueue_is_installed_beside_sigward(site: Site) -> None:
+    site.monkeypatch.setattr(cold_start_watch, "_INTERVAL", 0.2)
+    await site.working_operator()
+    for each in (*AddOn("sigward", NAMESPACE).objects(), *KUEUE.objects()):
+        site.api.put(f"{each['kind'].lower()}s", each)
 
 
 @cause_of("SigwardOperatorCannotWrite")

@@ -434,12 +434,14 @@ async def _pod_state(client: ClusterClient, namespace: str, pod: Mapping[str, An
     metadata, spec = pod["metadata"], pod.get("spec") or {}
     name = str(metadata["name"])
     labels = metadata.get("labels") or {}
+    component = str(labels.get(COMPONENT_LABEL) or "")
     return PodState(
         name=name,
-        component=str(labels.get(COMPONENT_LABEL) or ""),
+        component=component,
         node=str(spec.get("nodeName") or ""),
         problem=not_ready(pod),
-        metrics=await _read_metrics(client, namespace, name, _metrics_port(spec)),
+        # The signing service has no policies. Up to version 0.11.0, it exports the operator's metrics all the same.
+        metrics={} if component == "signing" else await _read_metrics(client, namespace, name, _metrics_port(spec)),
     )
 
 

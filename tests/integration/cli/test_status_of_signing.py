@@ -6,9 +6,12 @@ from typing import Any
 import pytest
 from aiohttp import web
 
+from controller.base.telemetry import Telemetry
 from controller.inspection.cluster.signing_overview import expected_webhooks
 from controller.kube.resources import MUTATING_WEBHOOKS
-from tests.support.drivers.cluster import NAMESPACE
+from controller.tools.signing.telemetry import SigningTelemetry
+from controller.webhook.service import HealthServer
+from tests.support.drivers.cluster import NAMESPACE, replica_pod
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.scenes import status as status_scene
 from tests.support.servers.apiserver import ApiServer
@@ -69,3 +72,29 @@ async def test_parts_that_may_not_be_read_are_named(api: ApiServer, tmp_path: Pa
     install(api)
     api.faults["signingrequests"] = 403
     assert "could not be read: signingrequests" in (await status(api, tmp_path)).out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("telemetry", [SigningTelemetry, Telemetry], ids=["current", "of 0.11.0"])
+@pytest.mark.parametrize(("lost", "text"), [("replica", "replicas not ready"), ("operator", "leader   none")])
+async def test_its_pod_stands_for_neither_a_replica_nor_the_operator(
+    api: ApiServer, tmp_path: Path, telemetry: type[Telemetry], lost: str, text: str
+) -> None:
+    install(api)
+    pod, server = replica_pod(f"{NAME}-1"), HealthServer(lambda: "", telemetry())
+    pod["metadata"]["labels"]["app.kubernetes.io/component"] = "signing"
+    if lost == "replica":
+        api.put("pods", replica_pod("sigward-1", phase="Failed"))
+    else:
+        api.put("leases", {"metadata": {"name": "sigward-operator", "namespace": NAMESPACE}, "spec": {}})
+    without = await status(api, tmp_path)
+
+    # With the Pod, the result is the same, and the output only lists the Pod.
+    api.put("pods", pod)
+    api.proxied[f"{NAME}-1:9090"] = f"http://127.0.0.1:{await server.start('127.0.0.1', 0)}"
+    try:
+        done = await status(api, tmp_path)
+    finally:
+        await server.stop()
+    assert (done.code, done.lines[0], text in done.out) == (without.code, without.lines[0], True), done.out
+    assert (done.out.count(f"{NAME}-1"), "confirmed 0 s ago" in done.out) == (1, False), done.out

@@ -100,10 +100,11 @@ def _unchecked_branch(document: status_models.Status) -> Branch:
     is_loss_reported = any(POLICIES_LOST.text in pod.why for pod in document.pods)
     if not is_loss_reported and all(resource.kind != "ClusterTrustPolicy" for resource in document.resources):
         fields.append(Field("policies", "whether ClusterTrustPolicies were deleted; if you had any, apply them again"))
-    if unread := [pod.name for pod in document.pods if pod.ready and pod.policy_age is None]:
+    with_policies = [pod for pod in document.pods if pod.component != "signing"]
+    if unread := [pod.name for pod in with_policies if pod.ready and pod.policy_age is None]:
         names = first_few(unread, _MAX_NAMES)
         fields.append(Field("metrics", f"{_IN_METRICS}. No metrics came from {names} through pods/proxy"))
-    elif not document.pods:
+    elif not with_policies:
         fields.append(Field("metrics", f"{_IN_METRICS}. No Pod was found"))
     return Branch("not checked", Mark.NOTE, tuple(fields))
 
