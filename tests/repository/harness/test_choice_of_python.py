@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.drivers.make import ROOT
 
-CREATES = 'for venv; do :; done; mkdir -p "$venv/bin"; echo "$0" > "$venv/bin/python"'
+CREATES = 'for venv; do :; done; mkdir -p "$venv/bin"; [ -L "$venv/bin/python" ] || ln -s "$0" "$venv/bin/python"'
 SHIM = 'echo "pyenv: command not found" >&2; exit 127'
 
 
@@ -31,7 +31,7 @@ def make(folder: Path, programs: dict[str, str], *variables: str) -> tuple[str, 
         (folder / name).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
         (folder / name).chmod(0o755)
     (folder / "z").mkdir()
-    for name in ("make", "mkdir", "rm", "sed", "expr"):
+    for name in ("make", "mkdir", "ln", "rm", "sed", "expr"):
         (folder / "z" / name).symlink_to(shutil.which(name) or name)
     path = ":".join(str(folder / name) for name in ("a", "b c", "z"))
     (folder / "scripts").symlink_to(ROOT / "scripts")
@@ -39,7 +39,7 @@ def make(folder: Path, programs: dict[str, str], *variables: str) -> tuple[str, 
     done = subprocess.run(command, cwd=folder, env={"PATH": path}, capture_output=True, text=True, check=False)
     made = folder / "env/bin/python"
     assert made.exists() == (done.returncode == 0)
-    return made.read_text("utf-8").strip().removeprefix(f"{folder}/") if made.exists() else "", done.stdout + done.stderr
+    return str(made.readlink()).removeprefix(f"{folder}/") if made.exists() else "", done.stdout + done.stderr
 
 
 @pytest.mark.parametrize(
