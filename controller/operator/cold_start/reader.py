@@ -70,12 +70,12 @@ async def check(client: ClusterClient, own: Service, limits: Limits) -> Check:
     services = list(dict.fromkeys([own, *(each.service for each in all_webhooks)]))
     if len(all_webhooks) > _MAX_WEBHOOKS or len(services) > _MAX_SERVICES:
         incomplete[Cause.WEBHOOK] = _TOO_MANY
-    servers: dict[Service, Program] = {}
+    servers, unread = await reader.servers(services[:_MAX_SERVICES])
+    if unread:
+        incomplete[Cause.WEBHOOK] = unread[min(unread)]
+    if own.namespace in unread:  # the rule for plugins asks whether a replica is ready
+        incomplete[Cause.NETWORK_PLUGIN] = unread[own.namespace]
     plugins: dict[tuple[str, str], Program] = {}
-    try:
-        servers = await reader.servers(services[:_MAX_SERVICES])
-    except SigwardError as error:
-        incomplete[Cause.WEBHOOK] = error.reason
     try:
         plugins = await reader.plugins()
     except SigwardError as error:
@@ -105,21 +105,23 @@ class _Reader:
         by_configuration.sort(key=lambda webhooks: (len(webhooks), sum(len(each.conditions) for each in webhooks)))
         return [webhook for webhooks in by_configuration for webhook in webhooks]
 
-    async def servers(self, services: Collection[Service]) -> dict[Service, Program]:
-        """Return the programs behind the Services."""
+    async def servers(self, services: Collection[Service]) -> tuple[dict[Service, Program], dict[str, Reason]]:
+        """Return the programs behind the Services, and the namespaces that could not be read."""
         found: dict[Service, Program] = {}
+        unread: dict[str, Reason] = {}
         slots = asyncio.Semaphore(_PARALLEL_NAMESPACES)
         # The API server accepts any text for the Service of a webhook.
         valid = [service for service in services if all(map(resources.is_name, service))]
 
         async def read(namespace: str) -> None:
-            async with slots:
-                found.update(await self._servers_in(namespace, [each for each in valid if each.namespace == namespace]))
+            try:
+                async with slots:
+                    found.update(await self._servers_in(namespace, [each for each in valid if each.namespace == namespace]))
+            except SigwardError as error:
+                unread[namespace] = error.reason
 
-        for error in await asyncio.gather(*map(read, {each.namespace for each in valid}), return_exceptions=True):
-            if error:
-                raise error
-        return found
+        await asyncio.gather(*map(read, {each.namespace for each in valid}))
+        return found, unread
 
     async def _servers_in(self, namespace: str, services: Collection[Service]) -> dict[Service, Program]:
         """Prefer a Deployment's template to a Pod: it exists during the deadlock, and no webhook has changed it."""

@@ -132,6 +132,14 @@ async def test_a_user_without_a_permission_learns_what_was_not_read(
     assert (after.code, len(await warnings(api, tmp_path))) == (before.code, count)
 
 
+async def test_an_unreadable_namespace_hides_no_other_risk(api: ApiServer, tmp_path: Path) -> None:
+    put(api, [*Case(()).sigward(), *KUEUE.objects(), *KYVERNO.objects(), network_plugin("kube-flannel")])
+    api.faults["services"] = lambda _, where: 503 if where.namespace == "kyverno" else None
+    webhook, plugin = await warnings(api, tmp_path)
+    assert "in kueue-system need" in webhook
+    assert "flannel" in plugin
+
+
 def many(count: int, **hook: object) -> Document:
     """One configuration with many webhooks, each with a Service of its own."""
     hooks = [AddOn(f"big-{number}", "big", dict(hook)).configurations()[0]["webhooks"][0] for number in range(count)]
