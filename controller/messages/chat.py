@@ -31,9 +31,14 @@ _CACHED_LABELS: Final = 10_000
 
 
 @lru_cache(_CACHED_LABELS)
-def as_label(text: str, limit: int) -> str:
-    """Return one line without markup, of at most `limit` bytes in UTF-8. Similar characters replace the special ones."""
-    line = _WORD_START.sub(lambda found: found[0].translate(_OPENERS), clean(text, limit).translate(_MARKUP))
+def as_label(text: str, limit: int, *, is_code: bool = False) -> str:
+    """Return one line without markup, of at most `limit` bytes in UTF-8. Similar characters replace the special ones.
+
+    With `is_code`, alerts put the text between backticks, and readers copy it. So all characters of an image's name stay.
+    """
+    line = clean(text, limit).translate(_MARKUP)
+    if not is_code:
+        line = _WORD_START.sub(lambda found: found[0].translate(_OPENERS), line)
     encoded = line.encode()
     if len(encoded) <= limit:
         return line

@@ -140,7 +140,7 @@ def test_two_approvals_and_an_hsm_lead_to_the_admission(release: WithSigning, te
 
         new.sign(str(image.pinned), new.import_key("bob", PEOPLE["bob"]), Storage.BUNDLE, approval)
         request_with(team, "refused the PIN", log)
-        release.signing_metrics_with('sigward_signing_waiting_requests{signer="release",state="approved"} 1.0', log)
+        release.signing_metrics_with('sigward_signing_waiting_requests{signer="release",state="blocked"} 1.0', log)
         team.cluster.kubectl("-n", NAME, "patch", "secret/pin", "-p", json.dumps({"stringData": {"pin": key_stores.PIN}}))
         request_with(team, '"Signed"', log)
         assert ci.wait(PATIENCE) == 0

@@ -603,7 +603,7 @@ tests:
               runbook: docs/guides/operations/alerts.md#sigwardteamworkloadfailing
               summary: Job/a in shop cannot start, because its Pods are refused.
               description: >-
-                `a:1`: no scan. Other failing images of this workload: 1. For all causes and the next steps, run `sigward verify --running -n shop`.
+                `a:1`: no scan. Other failing images of this workload: 1. For all causes and the next steps, run `sigward report -n shop -o markdown`.
       - {eval_time: 30m, alertname: SigwardTeamDeadline}
       - {eval_time: 40m, alertname: SigwardWorkloadMetricsIncomplete}
     promql_expr_test:

@@ -17,6 +17,8 @@ pytestmark = pytest.mark.interop
 FILES: Final = chart.CHART / "files"
 DAY: Final = 288
 """Samples, one every five minutes."""
+SIGNED: Final = 'sigward_signing_steps_total{signer="release", step="Signed"}'
+EXPIRY: Final = 'sigward_certificate_not_after_timestamp_seconds{{certificate="{}"}}'
 
 
 def check(
@@ -45,10 +47,13 @@ def waiting(state: str) -> str:
         ({"sigward_signing_leader": "1x9 0x30"}, "SigwardSigningDown"),
         ({"sigward_signing_ready": "1x9 0x30"}, "SigwardSigningDown"),
         ({"sigward_signing_leader": "1x9 stale _ 0 1x30"}, ""),
-        ({waiting("approved"): "0x9 1x30"}, "SigwardSigningBlocked"),
+        ({EXPIRY.format("serving"): "600x40"}, "SigwardSigningDown"),
+        ({waiting("blocked"): "0x9 1x30", SIGNED: "0+1x40"}, "SigwardSigningBlocked"),
+        ({waiting("approved"): "0x9 1x30", SIGNED: "0+1x40"}, ""),  # a busy Signer
+        ({waiting("approved"): "0x9 1x30", SIGNED: "5x40"}, "SigwardSigningBlocked"),
         ({waiting("approved"): "0x9 1x9 stale 1x20"}, "SigwardSigningBlocked"),
         ({waiting("unknown"): "0x9 1x30"}, "SigwardSigningBlocked"),
-        ({waiting("approved"): "0x9 1x6 0x30"}, ""),  # the second attempt succeeds
+        ({waiting("blocked"): "0x9 1x6 0x30"}, ""),  # the second attempt succeeds
         ({waiting("unapproved"): "5x40"}, ""),
     ],
 )
@@ -122,6 +127,9 @@ def test_the_service_replaces_neither_a_replica_nor_the_operator(
         sample.name for family in text_string_to_metric_families(telemetry.render().decode()) for sample in family.samples
     }
     inputs = dict.fromkeys([*others, *(f'{name}{{instance="signing"}}' for name in names)], "1x20")
+    # Its own CA expires, and its writes fail.
+    inputs['sigward_certificate_not_after_timestamp_seconds{instance="signing", certificate="authority"}'] = "1x20"
+    inputs['sigward_cluster_write_errors_total{instance="signing", resource="leases", code="Unauthorized"}'] = "0+5x20"
     panels = json.loads((FILES / "dashboard.json").read_text(encoding="utf-8"))["panels"]
     tiles = {panel["title"]: panel["targets"][0]["expr"] for panel in panels}
     tests = [

@@ -136,7 +136,9 @@ async def test_a_team_that_follows_each_message_hears_of_every_deadline(
             # The last passing scan of the sidecar becomes too old. The failure is announced before the deadline ends.
             teams.require_scans(max_age=int(1.5 * DAY))
             ended = await message_with(shop, f"{ENDED} ReplicaSet/web")
-            assert any("ReplicaSet/web in shop cannot restart" in each for each in shop[: shop.index(ended)])
+            assert any(
+                "ReplicaSet/web in shop has an image that a policy refuses" in each for each in shop[: shop.index(ended)]
+            )
 
     assert not any("job-" in each for each in shop)
     assert not any(" in shop" in each for each in pay)

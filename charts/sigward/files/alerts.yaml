@@ -218,7 +218,10 @@ groups:
           summary: The serving certificate of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}.
           description: It was not renewed. After its expiry, the API server cannot connect to the replicas.
       - alert: SigwardAuthorityExpires
-        expr: min(sigward_certificate_not_after_timestamp_seconds{certificate="authority"}) - time() < 30 * 86400
+        # The signing service has a CA of its own.
+        expr: >-
+          min(sigward_certificate_not_after_timestamp_seconds{certificate="authority"} unless ignoring (certificate) sigward_signing_ready)
+          - time() < 30 * 86400
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -344,13 +347,14 @@ groups:
             If all their Pods are lost, for example when all nodes are replaced, neither comes back, and no Pod starts outside the
             excluded namespaces. kubectl sigward status names the add-on and the remedy.
       - alert: SigwardOperatorCannotWrite
-        # Single conflicts, and objects that were just deleted, are normal.
+        # Single conflicts, and objects that were just deleted, are normal. The signing service exports this metric, too.
         expr: >-
-          sum by (resource, code) (increase(sigward_cluster_write_errors_total{code!~"Conflict|NotFound"}[70m]) > 0
+          sum by (resource, code) ((increase(sigward_cluster_write_errors_total{code!~"Conflict|NotFound"}[70m]) > 0
           or sigward_cluster_write_errors_total{code!~"Conflict|NotFound"} > 0 and
           count_over_time(sigward_cluster_write_errors_total{code!~"Conflict|NotFound"}[70m]) < ignoring (resource, code) group_left count_over_time(sigward_ready[70m])
           or sigward_cluster_write_errors_total{code!~"Conflict|NotFound"} > 0 and ignoring (resource, code) process_start_time_seconds > time() - 70 * 60
           or increase(sigward_cluster_write_errors_total[15m]) > 10)
+          unless ignoring (resource, code) last_over_time(sigward_signing_ready[70m]))
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -509,10 +513,10 @@ groups:
           summary: >-
             {{ $labels.workload }} in {{ $labels.workload_namespace }}
             {{ if eq $labels.state "CannotStart" }}cannot start, because its Pods are refused.
-            {{- else if eq $labels.state "CannotRestart" }}cannot restart, because new Pods are refused.
+            {{- else if eq $labels.state "CannotRestart" }}has an image that a policy refuses, so it may not be able to restart.
             {{- else }}fails a policy, and would be refused if that were enforced for it.{{ end }}
           description: >-
             {{ with $labels.image }}`{{ reReplaceAll "@sha.*" "" . }}`: {{ end }}{{ $labels.reason }}.
             {{- if ne $labels.other_images "0" }} Other failing images of this workload: {{ $labels.other_images }}.{{ end }}
             {{- if ne $labels.omitted "0" }} More failing workloads in this namespace, not listed: {{ $labels.omitted }}.{{ end }}
-            For all causes and the next steps, run `sigward verify --running -n {{ $labels.workload_namespace }}`.
+            For all causes and the next steps, run `sigward report -n {{ $labels.workload_namespace }} -o markdown`.

@@ -4,7 +4,10 @@ groups:
   - name: sigward.signing
     rules:
       - alert: SigwardSigningDown
-        expr: absent(sigward_signing_leader == 1) or absent(sigward_signing_ready == 1)
+        # With an expired certificate, the API server cannot call the service's webhooks.
+        expr: >-
+          absent(sigward_signing_leader == 1) or absent(sigward_signing_ready == 1)
+          or count(sigward_certificate_not_after_timestamp_seconds{certificate="serving"} < time() and ignoring (certificate) sigward_signing_ready)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -12,9 +15,12 @@ groups:
           summary: The signing service is down.
           description: No image is signed, and new SigningRequests may be rejected. Admission continues. kubectl sigward status shows the Pods.
       - alert: SigwardSigningBlocked
-        # The range bridges a restart, so that a service that keeps crashing fires it too. A single sample leaves the range before `for` ends.
+        # The range bridges a restart. The second part is for a service that crashes before it can note an error. A busy Signer always has
+        # approved requests, too, but it signs them.
         expr: >-
-          max by (signer) (max_over_time(sigward_signing_waiting_requests{state=~"approved|unknown"}[2m])) > 0
+          max by (signer) (max_over_time(sigward_signing_waiting_requests{state=~"blocked|unknown"}[2m])) > 0
+          or (max by (signer) (max_over_time(sigward_signing_waiting_requests{state="approved"}[2m])) > 0
+          unless sum by (signer) (increase(sigward_signing_steps_total{step="Signed"}[5m])) > 0)
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -3,6 +3,7 @@
 A series that ends becomes "resolved" in a chat channel. So it stays for as long as the workload's result is unknown.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import chain
@@ -20,6 +21,8 @@ _PER_NAMESPACE: Final = 20
 """So many workloads fit into a chat message."""
 _MOST_SERIES: Final = 1000
 """The limit for each of the two metrics."""
+_IMAGE_NAME: Final = re.compile(r"[\w.:/-]+(?:@sha\d+:\w+)?", re.ASCII)
+"""A tenant can write any other text into an image field."""
 _NAME_BYTES: Final = 320
 _CAUSE_BYTES: Final = 640
 """With these limits, the longest response has less than 3.5 MiB. `status` reads up to 4 MiB."""
@@ -51,7 +54,8 @@ class _Series(Struct, Generic[_Entry]):
 
     def labels(self, *details: str) -> tuple[str, ...]:
         entry = self.entry
-        names: list[str] = [as_label(name, _NAME_BYTES) for name in (entry.workload, entry.owner, entry.image)]
+        names: list[str] = [as_label(name, _NAME_BYTES) for name in (entry.workload, entry.owner)]
+        names.append(as_label(entry.image, _NAME_BYTES, is_code=bool(_IMAGE_NAME.fullmatch(entry.image))))
         return entry.namespace, *names, *details, str(self.other_images), str(self.omitted)
 
 

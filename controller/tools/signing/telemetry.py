@@ -27,7 +27,7 @@ STEPS: Final = (
     "SigningRequestDeleted",
 )
 """The reasons of the audit trail."""
-_STATES: Final = ("unapproved", "approved", "unknown")
+_STATES: Final = ("unapproved", "approved", "blocked", "unknown")
 _MOST_UNLISTED: Final = 1024
 """How many pairs of a Signer's name and a step can wait for the next listing of the Signers."""
 
@@ -35,8 +35,8 @@ _MOST_UNLISTED: Final = 1024
 class SigningTelemetry(Telemetry):
     """The metrics of a replica of the signing service.
 
-    The service shares parts with the operator, which set the operator's metrics. Those are not exported, because alerts
-    and the dashboard recognize the operator and the webhook's replicas by them.
+    Of the operator's metrics, it exports those that describe its own work. Alerts and the dashboard recognize the operator
+    and the webhook's replicas by the others.
 
     Attributes:
         requests: Returns the SigningRequests that exist. Only the leader knows any.
@@ -47,8 +47,10 @@ class SigningTelemetry(Telemetry):
         self.add_operator_metrics()
         self.registry = registry = CollectorRegistry()
         self._add_process(registry)
-        registry.register(self.events)
-        registry.register(self.notifications)
+        of_cluster = self.events, self.notifications, self.write_errors, self.disconnections, self.reload_errors
+        of_roots = self.root_age, self.root_expiry, self.root_refreshes, self.root_failing
+        for metric in (*of_cluster, *of_roots, self.not_after, self.certificates_issued):
+            registry.register(metric)
         for outcome in ("failed", "dropped"):  # SigwardNotificationsFail needs `sigward_ready` to notice a new series
             self.notifications.labels(outcome)
         self.leader = Gauge(
@@ -63,7 +65,7 @@ class SigningTelemetry(Telemetry):
         )
         self._waiting = Gauge(
             "sigward_signing_waiting_requests",
-            "Waiting SigningRequests, by Signer and state (unapproved, approved, unknown).",
+            "Waiting SigningRequests, by Signer and state (unapproved, approved, blocked, unknown).",
             ("signer", "state"),
             registry=registry,
         )
@@ -114,7 +116,7 @@ class SigningTelemetry(Telemetry):
 
 
 def _state(status: Object) -> str:
-    """Return the label `state` of a waiting request. With `unknown`, an error hides whether it has its approvals."""
+    """Return the label `state` of a waiting request. It has a message only after a failed attempt."""
     if status.get("missing") == []:
-        return "approved"
+        return "blocked" if status.get("message") else "approved"
     return "unknown" if status.get("message") else "unapproved"

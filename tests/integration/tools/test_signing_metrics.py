@@ -33,6 +33,15 @@ def test_only_a_signer_that_exists_has_series(monkeypatch: pytest.MonkeyPatch) -
     assert signed(telemetry, "new") is None
 
 
+def test_the_metrics_of_the_services_own_work_stay() -> None:
+    telemetry = SigningTelemetry()
+    telemetry.not_after.labels("serving").set(1)
+    telemetry.write_errors.labels("leases", "Unauthorized").inc()
+    telemetry.root_failing.labels("hashivault://release").set(1)
+    for name in ("certificate_not_after_timestamp_seconds", "cluster_write_errors_total", "trusted_root_refresh_failing"):
+        assert f"sigward_{name}{{".encode() in telemetry.render()
+
+
 def test_the_steps_are_those_of_the_audit_trail() -> None:
     page = (Path(__file__).parents[3] / "docs/reference/signing-service.md").read_text(encoding="utf-8")
     assert set(re.findall(r"`(Sign\w+)`", page.partition("## Audit trail")[2])) == set(STEPS)
@@ -66,7 +75,7 @@ async def test_a_waiting_request_has_its_state_and_its_age(faulty_registry: Faul
     faulty_registry.heal()
     release.cluster.data["cosign.password"] = b"wrong"
     await release.advance()
-    assert states() == ["approved"]
+    assert states() == ["blocked"]
 
     # A former leader knows no requests.
     telemetry.clear_leader_metrics()

@@ -139,3 +139,8 @@ def test_no_word_starts_a_format_a_mention_or_an_emoji(text: str, start: str) ->
 @pytest.mark.parametrize("name", [f"{IMAGE}_rc_@sha256:{'0' * 64}", "a/my__app", "ci@example.com", "https://a.example/b_c"])
 def test_an_ordinary_name_stays(name: str) -> None:
     assert as_label(name, 320) == name
+
+
+@pytest.mark.parametrize("tag", ["_build", "1.0-_x"])
+def test_an_image_between_backticks_can_be_copied(tag: str) -> None:
+    assert as_label(f"shop/web:{tag}", 320, is_code=True) == f"shop/web:{tag}"

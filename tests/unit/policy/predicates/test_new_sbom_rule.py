@@ -1,4 +1,4 @@
-"""A rule for SBOMs that follows the contributors' example is safe without a change of the gate or of the component filter."""
+"""A new rule for SBOMs that follows the example for contributors is safe without a change of the gate or the filter."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
