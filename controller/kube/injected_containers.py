@@ -1,11 +1,13 @@
 """The containers that a workload's Pods have beyond their template, such as the sidecar of a mesh (ADR 0110). No I/O."""
 
 import re
+from collections.abc import Sequence
 from typing import Final, Self
 
 from msgspec import Struct
 
 from controller.base.structs import replace
+from controller.gate.admission.subject import Subject
 from controller.kube.running_pods import Container, Pod
 
 _DENIED: Final = re.compile(r"(?m)(?:^|denied the request: )Sigward refused ([!-~]{1,512}) \(container ([-a-z0-9]+)[,)]")
@@ -28,7 +30,8 @@ class Injection(Struct, frozen=True, gc=False):
     @classmethod
     def of(cls, pod: Pod, template: Pod) -> Self:
         """Compare a Pod with its template. One of an older revision has other images without any webhook."""
-        written, is_current = _images(template), template.revision in {"", pod.revision}
+        written = {} if template.has_only_placeholders else _images(template)
+        is_current = template.revision in {"", pod.revision}
         pairs = ((each, written.get((each.name, each.volume), "")) for each in pod.written_containers)
         added = (
             (each, image)
@@ -54,6 +57,17 @@ def denied_containers(template: Pod) -> tuple[Container, ...]:
         Container(image, f"/spec/containers/{len(written) + position}/image", name)
         for position, (image, name) in enumerate(_DENIED.findall(template.refusal)[:2])
         if _repository(written.get((name, None), "")) != _repository(image)
+    )
+
+
+def denied_in_place_of(placeholders: Sequence[Subject], refusal: str) -> tuple[Subject, ...]:
+    """Return the images of a template that has only `placeholders`, as far as the denial of its last Pod names them."""
+    pointers = {each.container: each.pointer for each in placeholders}
+    return tuple(
+        Subject(
+            image, pointers.get(name, f"/spec/containers/{len(pointers) + position}/image"), placeholders[0].workload, name
+        )
+        for position, (image, name) in enumerate(_DENIED.findall(refusal)[:2])
     )
 
 

@@ -66,6 +66,7 @@ class Pod(Struct, frozen=True):
         has_controller: Whether a controller of any kind owns the Pod, and so may replace it.
         is_partitioned: For a StatefulSet's template, whether some Pods are replaced from an earlier revision instead.
         created: The Pod's `creationTimestamp`.
+        has_only_placeholders: For a template, whether it names no image itself. Its `subjects` then come from `refusal`.
     """
 
     namespace: str
@@ -82,6 +83,7 @@ class Pod(Struct, frozen=True):
     has_controller: bool = False
     is_partitioned: bool = False
     created: str = ""
+    has_only_placeholders: bool = False
 
     @property
     def key(self) -> PodKey:

@@ -12,9 +12,9 @@ from typing import Any, Final
 from controller.base.errors import SigwardError
 from controller.base.structs import replace
 from controller.gate.admission.next_pod import next_pod
-from controller.gate.admission.pods import ImageTable
+from controller.gate.admission.pods import ImageTable, is_placeholder
 from controller.kube.events import Regarding
-from controller.kube.injected_containers import denied_containers
+from controller.kube.injected_containers import denied_containers, denied_in_place_of
 from controller.kube.owners import controller_of
 from controller.kube.resources import ApiResource
 from controller.kube.running_pods import Pod, PodKey
@@ -109,21 +109,29 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
     namespace, name = _key(resource, value)
     metadata = value["metadata"]
     try:
-        subjects = table.images((resource.group, resource.kind), value, namespace)
+        fields = table.image_fields((resource.group, resource.kind), value, namespace)
     except SigwardError:
         return None
+    subjects = tuple(each for each in fields if not is_placeholder((resource.group, resource.kind), each))
+    has_only_placeholders = not subjects
     owner = Regarding(resource.api_version, resource.kind, metadata["name"], namespace, metadata.get("uid", ""))
     if resource.kind in {"ReplicaSet", "Job"}:  # users know the Deployment or the CronJob that owns it
         owner = controller_of(metadata, owner, table)
     lacks_pods = is_waiting(resource.kind, value)
-    refusal = _refusal_in_status(value) if lacks_pods or not subjects else ""
-    subjects = next_pod(subjects, is_applied=True)
-    if resource.kind == "Deployment" and is_idle(resource.kind, value):  # its ReplicaSet exists
+    refusal = _refusal_in_status(value) if lacks_pods or has_only_placeholders else ""
+    subjects = next_pod(denied_in_place_of(fields, refusal) if has_only_placeholders else subjects, is_applied=True)
+    # Only the Pod must be admitted if no other object has its images, or if the Deployment's ReplicaSet exists.
+    if has_only_placeholders or (resource.kind == "Deployment" and is_idle(resource.kind, value)):
         subjects = tuple(replace(each, workload=replace(each.workload, created_through=())) for each in subjects)
     revision = _revision(resource.kind, value)
     template = Pod(namespace, name, owner, subjects, lacks_pods, refusal, is_template=True, revision=revision)
     rolling_update = ((value.get("spec") or {}).get("updateStrategy") or {}).get("rollingUpdate") or {}
-    return replace(template, injected=denied_containers(template), is_partitioned=bool(rolling_update.get("partition")))
+    return replace(
+        template,
+        injected=denied_containers(template),
+        is_partitioned=bool(rolling_update.get("partition")),
+        has_only_placeholders=has_only_placeholders,
+    )
 
 
 def _revision(kind: str, value: Mapping[str, Any]) -> str:

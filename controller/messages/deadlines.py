@@ -11,6 +11,7 @@ from controller.base.model.validity import format_time
 from controller.gate.decision.report import Deadline, DeadlineCause, Report
 from controller.json_models import output_models
 from controller.json_models.output_models import DeadlineGroup, WorkloadDeadline
+from controller.messages.injected import INJECTED, REPLACE_INJECTED
 from controller.messages.sanitize import clean
 
 URGENT: Final = 3 * 86400.0
@@ -18,10 +19,7 @@ URGENT: Final = 3 * 86400.0
 _LONGEST_NAME: Final = 512
 _LONGEST_FINDING: Final = 120
 _DOCUMENTS: Final = {"sbom": "SBOM", "vulnerabilities": "vulnerability scan", "provenance": "provenance"}
-_REPLACE_OR_WAIVE: Final = (
-    "deploy a build without this vulnerability. If it does not affect the image, "
-    "ask the platform team for an `ignore` entry or an OpenVEX statement"
-)
+_OR_WAIVE: Final = "ask the platform team for an `ignore` entry or an OpenVEX statement"
 
 
 class Told(Struct, frozen=True, gc=False, omit_defaults=True):
@@ -111,7 +109,7 @@ def announcements(namespace: str, workload: str, owner: str, reports: Sequence[R
                 str(deadline.policy),
                 deadline.requirement,
                 why(deadline),
-                step(deadline),
+                step(deadline, is_injected=report.container_image.is_injected),
                 is_brief=deadline.granted < URGENT,
                 is_conditional=_is_conditional(report, deadline),
                 findings=tuple(findings(deadline)),
@@ -166,15 +164,21 @@ def count_workloads(groups: Iterable[DeadlineGroup]) -> int:
     return len({(each.namespace, each.workload) for group in groups for each in group.workloads})
 
 
-def as_json(deadline: Deadline) -> output_models.Deadline:
-    """Return the deadline of an image as the commands print it."""
+def of_report(report: Report) -> output_models.Deadline | None:
+    """Return the deadline of an image as the commands print it, if it has one."""
+    deadline = report.forecast.deadline
+    return as_json(deadline, is_injected=report.container_image.is_injected) if deadline else None
+
+
+def as_json(deadline: Deadline, *, is_injected: bool = False) -> output_models.Deadline:
+    """Return a deadline as the commands print it."""
     return output_models.Deadline(
         format_time(deadline.at),
         deadline.cause.value,
         str(deadline.policy),
         deadline.requirement,
         why(deadline),
-        step(deadline),
+        step(deadline, is_injected=is_injected),
     )
 
 
@@ -194,7 +198,7 @@ def of_image(report: Report) -> str:
     """Return the date, the cause and the step for an image; empty without a deadline."""
     if report.forecast.deadline is None:
         return ""
-    deadline = as_json(report.forecast.deadline)
+    deadline = as_json(report.forecast.deadline, is_injected=report.container_image.is_injected)
     verb = be_refused(is_conditional=_is_conditional(report, report.forecast.deadline))
     return f"it {verb} from {deadline.at}, because {with_place(deadline)}. To avoid that, {deadline.next}"
 
@@ -223,27 +227,33 @@ def why(deadline: Deadline) -> str:  # noqa: PLR0911 - a sentence for each cause
             assert_never(deadline.cause)
 
 
-def step(deadline: Deadline) -> str:  # noqa: PLR0911 - a step for each cause
+def step(deadline: Deadline, *, is_injected: bool = False) -> str:
     """Return what averts the refusal. It never advises signing a running image: only its pipeline can vouch for it."""
+
+    def replacing(own_image: str) -> str:
+        return REPLACE_INJECTED if is_injected else f"deploy {own_image}"
+
     match deadline.cause:
         case DeadlineCause.FAILING_SCAN | DeadlineCause.GRACE:
-            return _REPLACE_OR_WAIVE
+            finding = "the vulnerability" if is_injected else "it"
+            text = f"{replacing('a build without this vulnerability')}. If {finding} does not affect the image, {_OR_WAIVE}"
         case DeadlineCause.MAX_AGE:
             document = _DOCUMENTS.get(deadline.kind, "attestation")
-            return f"check the job that renews the {document} of this image, or deploy a new build"
+            text = f"check the job that renews the {document} of this image, or {replacing('a new build')}"
         case DeadlineCause.IGNORE:
-            return "deploy a build without this finding, or ask the platform team to extend the entry"
+            text = f"{replacing('a build without this finding')}, or ask the platform team to extend the entry"
         case DeadlineCause.FEED_MAX_AGE:
-            return "ask the platform team to check the job that builds the feed"
+            text = "ask the platform team to check the job that builds the feed"
         case DeadlineCause.SIGNER_EXPIRY:
-            return "deploy a build that is signed with a key or certificate that stays valid"
+            text = replacing("a build that is signed with a key or certificate that stays valid")
         case DeadlineCause.SIGNATURE_EXPIRY:
-            return "deploy a build with a signature that stays valid"
+            text = replacing("a build with a signature that stays valid")
         case DeadlineCause.EXCEPTION:
             fixed = "a build without this finding" if _finding(deadline) else "an image that meets the policy"
-            return f"deploy {fixed}, or ask the platform team for another exception"
+            text = f"{replacing(fixed)}, or ask the platform team for another exception"
         case _:
             assert_never(deadline.cause)
+    return f"{text} ({INJECTED})" if is_injected else text
 
 
 def findings(deadline: Deadline) -> list[str]:

@@ -155,9 +155,10 @@ def _image_name(report: Report) -> str:
 def _location(container_image: ContainerImage) -> str:
     """Name the container. Its JSON pointer is added for an image in a less obvious place, such as an init container."""
     pointer = clean(container_image.pointer, _POINTER_LENGTH)
+    injected = "injected " if container_image.is_injected else ""
     if not container_image.container:
-        return pointer
-    container = f"container {clean(container_image.container, _NAME_LENGTH)}"
+        return f"{injected}{pointer}"
+    container = f"{injected}container {clean(container_image.container, _NAME_LENGTH)}"
     return container if _ORDINARY_CONTAINER.fullmatch(container_image.pointer) else f"{container}, {pointer}"
 
 

@@ -10,6 +10,7 @@ from typing import Final
 from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import Cause, causes_with_effect, complete_causes, refusal_causes
+from controller.messages.injected import injected_remark
 from controller.messages.sanitize import clean
 from controller.messages.sentences import sentence
 from controller.policy.compile.effect import Effect
@@ -41,7 +42,8 @@ def _enforced_causes(report: Report) -> list[Cause]:
 
 def describe_refusal(report: Report, limit: int = 1000) -> str:
     """Name every cause for which `Enforce` would refuse an image in one line. Those beyond `limit` are only counted."""
-    return describe_all(report, _enforced_causes(report), limit)
+    remark = injected_remark(report)
+    return describe_all(report, _enforced_causes(report), limit - len(remark)) + remark
 
 
 def describe_all(report: Report, given: Sequence[Cause], limit: int = 1000) -> str:

@@ -25,6 +25,7 @@ from controller.messages.causes import (
     warning_causes,
 )
 from controller.messages.commands import describes_one_platform
+from controller.messages.injected import REPLACE_INJECTED
 from controller.messages.kinds import Fix, Kind
 from controller.messages.pipeline_steps import pipeline_steps, storage
 from controller.messages.sentences import duration, named
@@ -67,13 +68,21 @@ def steps_for(report: Report, given: Sequence[Cause] | None = None, *, for_comma
     if meant := _meant_image(report):
         return [Step(Action.REPLACE, Target.NEW_IMAGE, meant)]
     situation = _situation(report, given)
-    return _distinct(
+    steps = (
         *_replace_the_image(situation),
         *_correct_what_prevents_a_pass(situation, for_command=for_command),
         *_add_missing_evidence(situation),
         *_wait_for_min_age(situation),
         *_or_state_that_it_is_not_affected(situation),
     )
+    return _distinct(*(map(_for_injected_image, steps) if report.container_image.is_injected else steps))
+
+
+def _for_injected_image(step: Step) -> Step:
+    """Replace a step that builds, signs or awaits a new image, which only the platform team can provide."""
+    if step.target is Target.IMAGE or step.action is Action.CORRECT:
+        return step
+    return Step(Action.REPLACE, Target.NEW_IMAGE, REPLACE_INJECTED, step.requirements)
 
 
 def _situation(report: Report, given: Sequence[Cause]) -> _Situation:

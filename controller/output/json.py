@@ -111,7 +111,7 @@ def image(report: gate_report.Report, where: output_models.Object | None = None)
         policies=[_policy(policy) for policy in report.policies],
         mirrors_alone=bool(report.mirrors and report.mirrors.unheard),
         rejecting_mirrors=sorted(report.mirrors.rejecting) if report.mirrors else [],
-        deadline=deadlines.as_json(report.forecast.deadline) if report.forecast.deadline else None,
+        deadline=deadlines.of_report(report),
     )
 
 

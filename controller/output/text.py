@@ -24,6 +24,7 @@ from controller.messages.causes import (
     has_definite_refusal,
 )
 from controller.messages.hints import hints_for
+from controller.messages.injected import injected_remark
 from controller.messages.sentences import sentence
 from controller.messages.step import Step
 from controller.messages.steps import steps_for
@@ -101,7 +102,7 @@ def _image_fields(report: Report) -> Iterator[Field]:
     if report.digest:
         yield Field("digest", str(report.digest))
     if report.container_image.pointer:
-        yield Field("at", report.container_image.pointer)
+        yield Field("at", report.container_image.pointer + injected_remark(report))
     if report.stale:
         yield Field("stale", "evaluated with earlier evidence, because the registry is unavailable")
     yield from (Field("mirror", note) for note in mirror_notes.of_image(report.mirrors))

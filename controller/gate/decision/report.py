@@ -353,6 +353,7 @@ class ContainerImage(Struct, frozen=True, gc=False):
         namespace: The namespace of the object; empty if it has none.
         pull_secrets: The names of the pull secrets in the object.
         keeps_tag: As in `Subject`.
+        is_injected: Only for a workload in a cluster: whether another webhook adds this image to its Pods.
     """
 
     image: str
@@ -362,6 +363,7 @@ class ContainerImage(Struct, frozen=True, gc=False):
     namespace: str = ""
     pull_secrets: tuple[str, ...] = ()
     keeps_tag: bool = False
+    is_injected: bool = False
 
 
 class EvidencePlaces(Struct, frozen=True, gc=False):

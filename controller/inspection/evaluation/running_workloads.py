@@ -24,6 +24,7 @@ from controller.kube.events import Regarding
 from controller.kube.injected_containers import Injection
 from controller.kube.owners import Owners, controller_of
 from controller.kube.running_pods import Pod
+from controller.messages.possible_refusals import KINDS_WITHOUT_DENIAL, without_pods_note
 from controller.output import progress
 from controller.policy.api.files import Document
 
@@ -111,9 +112,19 @@ async def read_running(
         omissions.append(left_out.custom_kinds_in_cluster({entry.kind for entry in table.entries}))
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = defaultdict(list)  # by namespace, kind and name
     for pod in pods:
-        if pod.subjects:
-            owner = await owners.of(pod.owner)  # follows the owners upwards, such as from a ReplicaSet to its Deployment
-            pods_by_owner[pod.namespace, owner.kind, owner.name].append(pod)
+        owner = await owners.of(pod.owner)  # follows the owners upwards, such as from a ReplicaSet to its Deployment
+        pods_by_owner[pod.namespace, owner.kind, owner.name].append(pod)
+    # A template with only placeholders has no subjects. Without a Pod or a denial, there is nothing to evaluate.
+    unknown = {
+        key: pods_by_owner.pop(key) for key, group in list(pods_by_owner.items()) if not any(p.subjects for p in group)
+    }
+    omissions += without_pods_note(
+        [
+            f"{kind} {namespace}/{name}"
+            for (namespace, kind, name), group in unknown.items()
+            if kind in KINDS_WITHOUT_DENIAL and all(pod.waiting for pod in group)
+        ]
+    )
     naming = [(await owners.of(owner), tuple(images)) for owner, images in listing.named_images.items()]
     omissions += left_out.named_images(
         ((f"{owner.kind} {owner.namespace}/{owner.name}", "", images) for owner, images in naming),

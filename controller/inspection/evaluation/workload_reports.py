@@ -18,7 +18,8 @@ from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.inputs import left_out
 from controller.json_models import output_models
-from controller.messages.possible_refusals import as_notes
+from controller.messages.possible_refusals import KINDS_WITHOUT_DENIAL, as_notes, without_pods_note
+from controller.operator.reverification.injected_images import with_injected_marked
 from controller.operator.reverification.outlook import Outlook, evaluate_pod, has_outlook, outlook_of
 from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
 from controller.output import impact
@@ -28,8 +29,6 @@ from controller.policy.compile.compiled import Snapshot
 if TYPE_CHECKING:
     from controller.gate.decision.report import Report
 
-_WITHOUT_DENIAL: Final = frozenset({"StatefulSet", "DaemonSet", "Job"})
-"""These kinds quote no denial in their status."""
 _PARTLY_READ: Final = Reason(
     Code.CLUSTER_ERROR,
     "this image passes, but a Pod or the template of the workload could not be read, and may have another one",
@@ -58,7 +57,9 @@ async def evaluate_workloads(
             outlook.running = outlook.overlooked()  # saves memory
             if not any(each.forecast.deadline for each in outlook.certain + outlook.possible + outlook.running):
                 outlook = Outlook(doubts=outlook.doubts)  # saves memory
-            is_down = workload.kind in _WITHOUT_DENIAL and bool(workload.pods) and all(pod.waiting for pod in workload.pods)
+            is_down = (
+                workload.kind in KINDS_WITHOUT_DENIAL and bool(workload.pods) and all(pod.waiting for pod in workload.pods)
+            )
             return impact.EvaluatedWorkload(
                 workload_object,
                 workload.owner,
@@ -130,8 +131,11 @@ async def _evaluate_pods(
     running = RunningDigests(digests, caller, evaluate_subjects)
     corrected: list[Report] = []
     outlook = Outlook()
-    for pod, (pod_reports, observed) in zip(workload.pods, results, strict=True):
-        of_pod = await running.corrected(pod, pod_reports)
+    templates = {pod.key: pod for pod in workload.pods if pod.is_template}
+    for pod, result in zip(workload.pods, results, strict=True):
+        template = templates.get(pod.owner_key)
+        pod_reports, observed = with_injected_marked(pod, template, *result)
+        of_pod, _ = with_injected_marked(pod, template, await running.corrected(pod, result[0]), ())
         corrected += of_pod
         if has_outlook(pod, has_template=has_template):
             outlook.add(outlook_of(pod, pod_reports, observed, is_idle=workload.is_idle))
@@ -156,9 +160,7 @@ def left_out_of(evaluated: Sequence[impact.EvaluatedWorkload], policies: Snapsho
         omission for policy in policies.policies if policy.id in matching for omission in left_out.missing_feeds(policy)
     ]
     possible = as_notes([each for workload in evaluated for each in workload.possible_refusals])
-    if down := [each.title for each in evaluated if each.is_down and not each.failing]:
-        text = f"the injected containers of workloads that want Pods and have none: {left_out.listed(down)}"
-        possible.append(left_out.entry("Workloads", text, "look for the Event FailedCreate"))
+    possible += without_pods_note([each.title for each in evaluated if each.is_down and not each.failing])
     return [*possible, *(left_out.entry("Enforcement", notice) for notice in notices(renamed)), *feeds]
 
 

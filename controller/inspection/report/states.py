@@ -15,6 +15,7 @@ from controller.json_models.cluster_report_models import (
 )
 from controller.kube.running_images import ONLY_NEW_PODS
 from controller.messages.causes import Cause, complete_causes
+from controller.messages.injected import injected_remark
 from controller.messages.remedies import COVER_IMAGE, own_advice
 from controller.messages.sentences import sentence
 from controller.messages.states import WORST_FIRST, all_causes, image_state, state_of, worst
@@ -84,6 +85,7 @@ def _as_problem(report: Report, cause: Cause, steps: Sequence[Step]) -> ImagePro
     # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
     is_unmatched = cause.reason.code is Code.UNMATCHED
     why = cause.reason.message if is_unmatched else "; ".join(map(sentence, complete_causes(report, [cause])))
+    why += injected_remark(report)
     advice, first_step = in_words(steps), in_words(_opening_steps(cause, steps))
     if is_unmatched:  # the step of a refusal is for a developer, but the platform team reads the report
         advice = first_step = own_advice(cause.reason) or COVER_IMAGE

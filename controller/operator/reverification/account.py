@@ -11,9 +11,10 @@ from typing import Final
 
 from controller.base.errors import Code, Reason
 from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
+from controller.messages.possible_refusals import KINDS_WITHOUT_DENIAL, NAMED_WITHOUT_PODS
 from controller.messages.sanitize import clip
 from controller.messages.states import image_state, worst
-from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING
+from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING, WithoutPods
 from controller.operator.reverification.running_digests import unconfirmed
 from controller.operator.reverification.table import NamespaceRows, Result
 from controller.policy.compile.compiled import Snapshot
@@ -33,18 +34,20 @@ class Account:
         total: Their sum.
         warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
             The state `NotCovered` misses those that also have an image in a worse state.
+        without_pods: The workloads that want Pods and have none, although no known image fails, by namespace.
     """
 
     def __init__(self) -> None:
         self.by_namespace: dict[str, dict[str, int]] = {}
         self.total: Counter[str] = Counter()
-        # These three have only the namespaces with such a problem.
+        # These four have only the namespaces with such a problem.
         self.warned_unmatched: dict[str, int] = {}
+        self.without_pods: dict[str, WithoutPods] = {}
         self._left_out: dict[str, list[LeftOutObjects]] = {}
         self._missing_feeds: dict[str, set[str]] = {}
         self._logged_causes: set[str] = set()
 
-    def update(self, name: str, part: NamespaceRows, failures: Iterable[FailingImage], forbidden: Collection[str]) -> None:
+    def update(self, name: str, part: NamespaceRows, failures: Collection[FailingImage], forbidden: Collection[str]) -> None:
         """Count the workloads of a namespace again. `forbidden` has the kinds that may not be listed."""
         self.total.subtract(self.by_namespace.pop(name, {}))
         if counts := Counter(workload_states(part, failures, forbidden).values()):
@@ -53,6 +56,9 @@ class Account:
         self.warned_unmatched.pop(name, None)
         if warned := _count_warned_unmatched(part):
             self.warned_unmatched[name] = warned
+        self.without_pods.pop(name, None)
+        if titles := _without_pods(name, part, failures):
+            self.without_pods[name] = WithoutPods(len(titles), tuple(titles[:NAMED_WITHOUT_PODS]))
         self._left_out.pop(name, None)
         if part.left_out:
             self._left_out[name] = list(_left_out_objects(name, part))
@@ -133,6 +139,13 @@ def _count_warned_unmatched(part: NamespaceRows) -> int:
     rows = {(row.owner, result) for row, result in part.judged.values()}
     owners = (owner for owner, result in rows if any(report.warns_unmatched for report in result.reports))
     return len({(workload.kind, workload.name) for workload in map(part.workload_of, owners)})
+
+
+def _without_pods(namespace: str, part: NamespaceRows, failures: Iterable[FailingImage]) -> list[str]:
+    rows = [row for row in part.rows.values() if row.owner.kind in KINDS_WITHOUT_DENIAL]
+    waiting = {row.owner for row in rows if row.waiting} - {row.owner for row in rows if not row.waiting}
+    failing = {each.workload for each in failures}
+    return sorted(f"{each.kind} {namespace}/{each.name}" for each in waiting if f"{each.kind}/{each.name}" not in failing)
 
 
 def _left_out_objects(namespace: str, part: NamespaceRows) -> Iterator[LeftOutObjects]:

@@ -60,11 +60,19 @@ class Basis(msgspec.Struct, frozen=True):
     pending: tuple[str, ...]
 
 
+class WithoutPods(msgspec.Struct, frozen=True):
+    """The workloads of a namespace for `without_pods_note`: their number, and the first ones as `Kind namespace/name`."""
+
+    count: int
+    first: tuple[str, ...]
+
+
 class WorkloadList(msgspec.Struct, frozen=True):
     """The stored list. Versions up to 0.3.0 neither write nor read the attributes after `outages`.
 
     Version 0.4.0 neither writes nor reads those after `is_cut_off`, versions up to 0.7.0 not `warned_unmatched`,
-    versions up to 0.8.0 not `evidence_as_of`, and versions up to 0.10.0 not the last two.
+    versions up to 0.8.0 not `evidence_as_of`, versions up to 0.10.0 not the possible refusals, and 0.11.0 not
+    `without_pods`.
 
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
@@ -86,6 +94,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
         evidence_as_of: A later change in a registry may be missing (POSIX seconds); None if the time is unknown.
         possible_refusals: The first workloads that may be refused.
         omitted_possible_refusals: The number of the others, by namespace.
+        without_pods: The workloads that may be refused for an unknown injected image, by namespace.
     """
 
     complete: bool
@@ -107,6 +116,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
     evidence_as_of: float | None = None
     possible_refusals: tuple[PossibleRefusal, ...] = ()
     omitted_possible_refusals: dict[str, int] = {}
+    without_pods: dict[str, WithoutPods] = {}
 
     @property
     def has_all_failures(self) -> bool:

@@ -17,6 +17,7 @@ from controller.json_models.status_models import FailingImage
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.account import Account
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
+from controller.operator.reverification.injected_images import with_injected_marked
 from controller.operator.reverification.new_failures import NewFailures, Warnings
 from controller.operator.reverification.outlook import has_outlook, outlook_of
 from controller.operator.reverification.policy_reports import ReportResult, Reports
@@ -142,9 +143,11 @@ class Summaries:
             labels = {**namespace_labels, **dict(row.labels)}
             team = next((labels[key] for key in self._settings.reverification.owner_labels if key in labels), "")
             pod, workload, outlook = row.pod(name), part.workload_of(row.owner), None
+            template = part.rows.get(pod.owner_key[1]) if pod.has_built_in_owner else None
+            reports, observed = with_injected_marked(pod, template and template.pod(""), result.reports, result.observed)
             if has_outlook(pod, has_template=workload in with_template):
-                outlook = outlook_of(pod, result.reports, result.observed, is_idle=is_idle)
-            tally.add(pod, result.reports, workload, team, result.opinions, outlook)
+                outlook = outlook_of(pod, reports, observed, is_idle=is_idle)
+            tally.add(pod, reports, workload, team, result.opinions, outlook)
         return tally
 
     def reported_namespaces(self) -> Collection[str]:
@@ -180,6 +183,7 @@ class Summaries:
             unfinished=frozenset(self.unfinished),
             accounts=dict(account.by_namespace),
             warned_unmatched=dict(account.warned_unmatched),
+            without_pods=dict(account.without_pods),
             left_out=account.left_out(),
             missing_inputs=tuple(account.missing_feeds(snapshot)),
         )

@@ -66,10 +66,11 @@ class Row(Struct, frozen=True):
     refusal: str
     revision: str
     labels: tuple[tuple[str, str], ...]
+    has_only_placeholders: bool = False
 
     def pod(self, name: str) -> Pod:
         """Return the Pod or template, without its object."""
-        pod = self.group.shape.pod()
+        pod = replace(self.group.shape.pod(), has_only_placeholders=self.has_only_placeholders)
         return replace(pod, name=name, owner=self.owner, waiting=self.waiting, refusal=self.refusal, revision=self.revision)
 
 
@@ -168,7 +169,7 @@ class Table:
         if group is None:
             group = part.groups[shape] = Group(shape)
             self._add_size(part, shape.size)
-        row = Row(group, _shared(pod.owner), pod.waiting, pod.refusal, pod.revision, owner_labels)
+        row = Row(group, _shared(pod.owner), pod.waiting, pod.refusal, pod.revision, owner_labels, pod.has_only_placeholders)
         if row == earlier:
             return None
         part.rows[pod.name] = row

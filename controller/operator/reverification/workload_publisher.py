@@ -147,7 +147,7 @@ class WorkloadPublisher:
             self._deadlines.current(),
             self._get_evidence_time(),
         )
-        accounts = running and (running.accounts, running.warned_unmatched)
+        accounts = running and (running.accounts, running.warned_unmatched, running.without_pods)
         if accounts != self._written_accounts:
             self._write_due = min(self._write_due, self._written_at + _ACCOUNT_PAUSE_FACTOR * self._reverification.follow)
         if inputs == self._written and time.monotonic() < self._write_due:
@@ -194,6 +194,7 @@ class WorkloadPublisher:
             left_out=running.left_out,
             missing_inputs=running.missing_inputs,
             warned_unmatched=dict(running.warned_unmatched),
+            without_pods=dict(running.without_pods),
             evidence_as_of=self._get_evidence_time(),
         )
 

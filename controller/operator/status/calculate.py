@@ -18,6 +18,7 @@ from controller.gate.feeds.state import FeedState, recorded_build
 from controller.json_models.output_models import PossibleRefusal
 from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
 from controller.kube.events import Regarding
+from controller.operator.reverification.failing_workloads import WithoutPods
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.field_types import describe_modes
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
@@ -84,6 +85,7 @@ class RunningCounts(Struct, frozen=True):
         unfinished: The namespaces that the first round has not finished.
         accounts: The number of workloads by namespace and state.
         warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
+        without_pods: The workloads that want Pods and have none, although no known image fails, by namespace.
         left_out: The objects that were left out, and why.
         missing_inputs: The inputs that the operator is missing.
     """
@@ -104,6 +106,7 @@ class RunningCounts(Struct, frozen=True):
     unfinished: frozenset[str] = frozenset()
     accounts: Mapping[str, dict[str, int]] = _EMPTY
     warned_unmatched: Mapping[str, int] = _EMPTY
+    without_pods: Mapping[str, WithoutPods] = _EMPTY
     left_out: tuple[LeftOutObjects, ...] = ()
     missing_inputs: tuple[MissingInput, ...] = ()
 

@@ -16,7 +16,7 @@ from controller.inspection.inputs import left_out
 from controller.json_models.output_models import VERSION, ExitCode, LeftOut
 from controller.json_models.status_models import FailingWorkloads, Freshness, WorkloadCounts
 from controller.messages.deadlines import grouped
-from controller.messages.possible_refusals import as_notes
+from controller.messages.possible_refusals import as_notes, without_pods_note
 from controller.operator.reverification.failing_workloads import WorkloadList, count
 from controller.output import exit_codes
 
@@ -49,6 +49,8 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     omissions += as_notes(
         possible, sum(n for name, n in published.omitted_possible_refusals.items() if namespace in {"", name})
     )
+    down = [each for name, each in published.without_pods.items() if namespace in {"", name}]
+    omissions += without_pods_note([title for each in down for title in each.first], sum(each.count for each in down))
     omissions += account.gaps(published, namespace)
     excluded = sorted({*overview.excluded_namespaces, *published.excluded_namespaces})
     omissions += _excluded(excluded, overview.unchecked_namespaces, namespace)
