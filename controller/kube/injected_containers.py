@@ -34,7 +34,7 @@ class Injection(Struct, frozen=True, gc=False):
         is_current = template.revision in {"", pod.revision}
         pairs = ((each, written.get((each.name, each.volume), "")) for each in pod.written_containers)
         added = (
-            (each, image)
+            (replace(each, may_be_own=not is_current), image)
             for each, image in pairs
             if not image or (is_current and _repository(image) != _repository(each.image))
         )

@@ -36,12 +36,13 @@ PodKey = tuple[str, str]
 
 
 class Container(Struct, frozen=True, gc=False):
-    """A `Subject` without its workload."""
+    """A `Subject` without its workload. One that seems injected `may_be_own` if its Pod has an older revision."""
 
     image: str
     pointer: str
     name: str
     volume: str | None = None
+    may_be_own: bool = False
 
 
 class Pod(Struct, frozen=True):

@@ -43,6 +43,7 @@ def _injected_places(pod: "Pod", template: "Pod | None") -> set[tuple[str, str]]
     added = [
         each for each in (pod.injected if pod.is_template else pod.written_containers) if (each.name, each.volume) not in own
     ]
-    if template.revision not in {"", pod.revision}:  # an older template may have had the container
-        added = [each for each in added if any(each.name == known.name for known in template.injected)]
+    if pod.is_template or template.revision not in {"", pod.revision}:  # an older template may have had the container
+        certain = {each.name for each in template.injected if not each.may_be_own}
+        added = [each for each in added if each.name in certain]
     return {(each.pointer, each.name) for each in added}

@@ -78,7 +78,7 @@ def words(text: str) -> str:
     ("form", "situation", "is_injected"),
     [
         ("deployment", sidecar, True),
-        ("statefulset", sidecar, True),
+        ("daemonset", sidecar, True),
         ("deployment", gateway, True),
         ("deployment", renamed_app, False),
         ("deployment", app_beside_sidecar, False),
@@ -113,6 +113,18 @@ async def test_only_an_injected_image_is_not_to_be_rebuilt(
         (workload,) = (await site.command("report", "-o", "json")).document["workloads"]
         (problem,) = (problem for each in workload["images"] if each["state"] == "Refused" for problem in each["problems"])
         check(f"{problem['why']} {problem['next']}")
+
+
+async def test_a_container_of_an_older_revision_is_not_called_injected(install: Install) -> None:
+    async with install("statefulset", lambda cluster: app_beside_sidecar(cluster, CVE)) as site:
+        changed = site.cluster.objects("statefulset")[0]
+        changed["spec"]["template"]["spec"]["containers"] = [{"name": "renamed", "image": site.cluster.sidecar}]
+        changed["status"]["updateRevision"] = "2"
+        site.cluster.api.put("statefulsets", changed)
+        await site.go_to(DATE + 5)
+        done = await site.command("verify", "--running")
+        assert CVE in done.out
+        assert INJECTED not in words(done.out)
 
 
 async def test_a_refused_gateway_is_listed_with_its_image_until_it_starts(install: Install) -> None:
