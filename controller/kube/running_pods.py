@@ -36,12 +36,13 @@ PodKey = tuple[str, str]
 
 
 class Container(Struct, frozen=True, gc=False):
-    """A `Subject` without its workload."""
+    """A `Subject` without its workload. One that seems injected `may_be_own` if its Pod has an older revision."""
 
     image: str
     pointer: str
     name: str
     volume: str | None = None
+    may_be_own: bool = False
 
 
 class Pod(Struct, frozen=True):
@@ -66,6 +67,7 @@ class Pod(Struct, frozen=True):
         has_controller: Whether a controller of any kind owns the Pod, and so may replace it.
         is_partitioned: For a StatefulSet's template, whether some Pods are replaced from an earlier revision instead.
         created: The Pod's `creationTimestamp`.
+        has_only_placeholders: For a template, whether it names no image itself. Its `subjects` then come from `refusal`.
     """
 
     namespace: str
@@ -82,6 +84,7 @@ class Pod(Struct, frozen=True):
     has_controller: bool = False
     is_partitioned: bool = False
     created: str = ""
+    has_only_placeholders: bool = False
 
     @property
     def key(self) -> PodKey:
