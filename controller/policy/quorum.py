@@ -14,6 +14,7 @@ from collections.abc import Hashable, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Final
 
+from controller.base.model.kms import KmsKeyName
 from controller.base.model.verified import Signer
 
 _SOURCE: Final = ("source",)
@@ -23,11 +24,11 @@ _Edges = dict[Hashable, dict[Hashable, int]]
 """A flow network: the capacity of each edge, by its tail and head."""
 
 
-def unify_signers(signers: Iterable[Signer]) -> Mapping[str, str]:
+def unify_signers(signers: Iterable[Signer], rotating_keys: Mapping[str, Sequence[KmsKeyName]]) -> Mapping[str, str]:
     """Map the ID of every signer to a canonical ID.
 
     Signers that share a public key or another ID get the same canonical ID: a key and a certificate for this key, or a
-    certificate under two trust anchors.
+    certificate under two trust anchors. So do the versions of a key in `CompiledPolicy.rotating_keys`.
     """
     # Union-find: IDs of the same signer form a tree, and `find_root` returns the ID at its root.
     parents: dict[str, str] = {}
@@ -43,7 +44,8 @@ def unify_signers(signers: Iterable[Signer]) -> Mapping[str, str]:
         representative = find_root(signer.id)
         # `signer.key` is "" if the signer's key is not known, and that must not join unrelated signers.
         key_ids = {f"key:sha256:{key}" for key in {signer.key, *signer.other_keys} - {""}}
-        for alias in key_ids | signer.other_ids:
+        rotating_names = {name.uri for key_id in key_ids for name in rotating_keys.get(key_id, ())}
+        for alias in key_ids | signer.other_ids | rotating_names:
             parents[find_root(alias)] = representative
     return {signer.id: find_root(signer.id) for signer in all_signers}
 

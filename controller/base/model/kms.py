@@ -6,6 +6,7 @@ cannot make Sigward send its cloud credentials to a host of the author's choice.
 """
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 from msgspec import Struct
@@ -16,8 +17,11 @@ _AWS_ID: Final = r"(?:mrk-[0-9a-f]{32}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{1
 _AWS_ALIAS: Final = r"alias/[\w/-]+"
 _AWS_ARN: Final = rf"arn:aws[a-z-]*:kms:(?P<region_or_host>[a-z0-9-]+):[0-9]{{12}}:(?:key/{_AWS_ID}|{_AWS_ALIAS})"
 _AZURE_DOMAINS: Final = r"(?:vault|managedhsm)\.(?:azure\.net|azure\.cn|usgovcloudapi\.net)"
-_TRANSIT_KEY: Final = r"(?P<key>\w(?:[\w.-]*\w)?)(?:/(?P<version>[1-9][0-9]*))?"
+_TRANSIT_KEY: Final = r"(?P<key>\w(?:[\w.-]*\w)?)(?:/(?P<version>[1-9][0-9]*|\*))?"
 """A key of Vault or OpenBao. The version is an addition: cosign accepts none."""
+_ALL_VERSIONS: Final = "*"
+_VAULT_SCHEMES: Final = ("hashivault", "openbao")
+_VERSION_LINE: Final = re.compile(r"^Version: ([1-9][0-9]{0,17})\n", re.MULTILINE)
 
 
 class _NameForm(Struct, frozen=True):
@@ -49,11 +53,11 @@ _FORMS_BY_SCHEME: Final = {
     ),
     "hashivault": _NameForm(
         pattern=_TRANSIT_KEY,
-        description="hashivault://KEY, optionally with /VERSION; the setting kms.vault has the address",
+        description="hashivault://KEY, optionally with /VERSION or /*; the setting kms.vault has the address",
     ),
     "openbao": _NameForm(
         pattern=_TRANSIT_KEY,
-        description="openbao://KEY, optionally with /VERSION; the setting kms.vault has the address",
+        description="openbao://KEY, optionally with /VERSION or /*; the setting kms.vault has the address",
     ),
 }
 KMS_PREFIXES: Final = tuple(f"{scheme}://" for scheme in _FORMS_BY_SCHEME)
@@ -67,7 +71,7 @@ class KmsKeyName(Struct, frozen=True, order=True):
         uri: The name as the policy spells it.
         scheme: `awskms`, `gcpkms`, `azurekms`, `hashivault` or `openbao`. The last two mean the same.
         key: The name of the key in its service.
-        version: The version of the key; empty for the version that currently signs.
+        version: The version of the key; empty for the version that currently signs, and `*` for all versions.
         region_or_host: The region in an ARN, or the host of an Azure vault; otherwise empty.
     """
 
@@ -88,6 +92,9 @@ class KmsKeyName(Struct, frozen=True, order=True):
         form = _FORMS_BY_SCHEME.get(scheme)
         if form is None:
             raise _invalid_name(uri, expected=f"a name that starts with {', '.join(KMS_PREFIXES)}")
+        if rest.endswith(f"/{_ALL_VERSIONS}") and scheme not in _VAULT_SCHEMES:
+            message = "only hashivault:// and openbao:// can name all versions of a key with /*"
+            raise Invalid(Code.INVALID_KEY, message, expected=form.description, found=uri[:200])
         match = re.fullmatch(form.pattern, rest, re.ASCII)
         if match is None:
             raise _invalid_name(uri, expected=form.description)
@@ -101,8 +108,18 @@ class KmsKeyName(Struct, frozen=True, order=True):
         )
 
     @property
+    def is_in_vault(self) -> bool:
+        """Whether the key is in Vault or OpenBao. Two such names with the same `key` mean the same key."""
+        return self.scheme in _VAULT_SCHEMES
+
+    @property
+    def has_all_versions(self) -> bool:
+        """Whether the name ends with `/*`. It then means every version that the server still verifies."""
+        return self.version == _ALL_VERSIONS
+
+    @property
     def is_fixed(self) -> bool:
-        """Whether the name always means the same public key.
+        """Whether the name keeps its public keys after a rotation.
 
         At AWS, a key ID is fixed, while an alias can be moved. At the remaining services, a name without a version follows
         the rotation of the key.
@@ -115,6 +132,13 @@ class KmsKeyName(Struct, frozen=True, order=True):
         return self.uri
 
 
+def rotating_key_name(text: str) -> str:
+    """Return `KEY` if the text is `hashivault://KEY/*` or `openbao://KEY/*`, and otherwise an empty string."""
+    scheme, _, rest = text.partition("://")
+    match = re.fullmatch(_TRANSIT_KEY, rest, re.ASCII) if scheme in _VAULT_SCHEMES else None
+    return match["key"] if match and match["version"] == _ALL_VERSIONS else ""
+
+
 def _invalid_name(uri: str, expected: str) -> Invalid:
     return Invalid(Code.INVALID_KEY, "names no key of a KMS", expected=expected, found=uri[:200])
 
@@ -124,4 +148,21 @@ class DisabledKey(Struct, frozen=True):
 
 
 KmsAnswer = str | DisabledKey | Reason
-"""The public key as PEM, or the response that it is disabled, or the reason why there is no key."""
+"""The public key as PEM, or the response that it is disabled, or the reason why there is no key.
+
+For a name with all versions, the text is that of `join_versions`.
+"""
+
+
+def join_versions(pems: Mapping[int, str]) -> str:
+    """Return the versions of a key as one PEM text, the newest first. A line with its number precedes each block.
+
+    RFC 7468 section 2 allows such lines. Records store this text, so its form must not change.
+    """
+    return "".join(f"Version: {version}\n{pems[version].strip()}\n" for version in sorted(pems, reverse=True))
+
+
+def split_versions(text: str) -> dict[int, str]:
+    """Return the PEM of each version in a text of `join_versions`, in its order."""
+    _, *parts = _VERSION_LINE.split(text)
+    return {int(version): pem for version, pem in zip(parts[::2], parts[1::2], strict=True)}

@@ -337,6 +337,7 @@ class TrustedKey(Struct, frozen=True):
         revocable_as: The IDs by which a policy can revoke it, such as `key:sha256:…`.
         since: When it becomes valid (POSIX seconds); None if it has no start.
         signs: False if it is not for signatures of images, such as an anchor for timestamps or an encryption subkey.
+        work: For an entry of `keys`, the work of trying it with all its schemes, in the unit of `limits.verifications`.
     """
 
     sha256: str
@@ -344,6 +345,7 @@ class TrustedKey(Struct, frozen=True):
     revocable_as: frozenset[str]
     since: float | None = None
     signs: bool = True
+    work: int = 0
 
 
 @runtime_checkable

@@ -220,7 +220,7 @@ class _ViolationSearch(Task, frozen=True):
         facts = [fact for result in results for fact in result.facts if is_document(rule, fact)]
         deciding_vex = DecidingEvidence()
         if isinstance(rule, CompiledVulnerabilities):
-            vex = VexStatements(rule, findings, self.revoked)
+            vex = VexStatements(self.policy, rule, findings, self.revoked)
             deciding_vex = vex.deciding_evidence(facts)
             facts = [vex.apply(fact) for fact in facts]
 

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from controller.base.errors import Code, Reason, Refused
+from controller.base.model.kms import rotating_key_name
 from controller.base.model.reference import Reference
 from controller.base.model.verified import Signer
 from controller.base.structs import replace
@@ -21,14 +22,15 @@ _REF: Final = "@refs/"
 _TAGS: Final = "@refs/tags/"
 
 
-def lasting_name(signer: Signer) -> tuple[str, str]:
+def lasting_name(signer: Signer, policies: Iterable[CompiledPolicy]) -> tuple[str, str]:
     """Return the values of `signer` and `issuer` that list this signer in `knownSigners`. The issuer is empty for a key.
 
     A workflow gets the same name for all Git tags, so that a new release is not a new signer. Example: the identity
-    `…/release.yml@refs/tags/v1.2` has the name `…/release.yml@refs/tags/*`.
+    `…/release.yml@refs/tags/v1.2` has the name `…/release.yml@refs/tags/*`. Likewise, a version of a key gets the
+    name `hashivault://KEY/*` if one of `policies` lists the key in this form.
     """
     if not signer.id.startswith("keyless:"):
-        return signer.id, ""
+        return next((each.common_id(signer.id) for each in policies if signer.id in each.rotating_keys), signer.id), ""
     workflow, tag_marker, _ = signer.identity.partition(_TAGS)
     # Require exactly one `@refs/`. Otherwise a branch named `x@refs/tags/y` would be taken for a tag.
     if tag_marker and signer.identity.count(_REF) == 1:
@@ -38,11 +40,13 @@ def lasting_name(signer: Signer) -> tuple[str, str]:
 
 def is_known(policy: CompiledPolicy, signer: Signer, image: Reference | None) -> bool:
     """Return whether `spec.knownSigners` lists the signer for this image. An item without `images` covers every image."""
-    name, issuer = lasting_name(signer)
+    name, issuer = lasting_name(signer, ())
     # A keyless signer (it has an issuer) may be listed with the `*` for all Git tags, or with its exact identity.
     names = {name, signer.identity} if issuer else {name}
+    rotating_keys = {each.key for each in policy.rotating_keys.get(signer.id, ())}
     for known in policy.known_signers:
-        if known.signer not in names or known.issuer != issuer:
+        is_named = known.signer in names or (rotating_keys and rotating_key_name(known.signer) in rotating_keys)
+        if not is_named or known.issuer != issuer:
             continue
         if not known.images:
             return True
@@ -71,7 +75,8 @@ def _keep_known_signers(policy: CompiledPolicy, result: VerificationResult, imag
     known_facts = tuple(fact for fact in result if is_known(policy, fact.signer, image))
     if known_facts:
         return known_facts
-    return Refused(Code.NEW_SIGNER, "the signer is not in spec.knownSigners", found=_describe_signer(result[0].signer))
+    found = _describe_signer(policy, result[0].signer)
+    return Refused(Code.NEW_SIGNER, "the signer is not in spec.knownSigners", found=found)
 
 
 def new_signer_reason(
@@ -82,7 +87,7 @@ def new_signer_reason(
     Usually they are among `signers`, whose evidence passed the requirement. If all of these are known, the new signer has
     signed something else that the pass needs, such as a VEX statement. It is then taken from the refusals in `checks`.
     """
-    names = {_describe_signer(signer) for signer in signers if not is_known(policy, signer, findings.reference)}
+    names = {_describe_signer(policy, signer) for signer in signers if not is_known(policy, signer, findings.reference)}
     if not names:
         names = {check.reason.found for check in checks if check.reason and check.reason.code is Code.NEW_SIGNER}
     return Reason(
@@ -90,7 +95,7 @@ def new_signer_reason(
     )
 
 
-def _describe_signer(signer: Signer) -> str:
+def _describe_signer(policy: CompiledPolicy, signer: Signer) -> str:
     """Return a signer as messages show it, with the values that a user would add to `spec.knownSigners`."""
-    name, issuer = lasting_name(signer)
+    name, issuer = lasting_name(signer, [policy])
     return f"{name} (issuer {issuer})" if issuer else name

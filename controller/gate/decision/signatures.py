@@ -45,8 +45,8 @@ class _Quorum:
         self._rule = rule
         self._signatures_by_authority = signatures_by_authority
         self.signatures = [fact for facts in signatures_by_authority for fact in facts]
-        # A signer may have several IDs, such as a key and a certificate for that key. It must count only once.
-        self.canonical_ids = unify_signers([fact.signer for fact in self.signatures])
+        # A signer may have several IDs, such as a key and a certificate for it, or its versions. It must count only once.
+        self.canonical_ids = unify_signers([fact.signer for fact in self.signatures], policy.rotating_keys)
 
     def signers_at(self, time: float) -> list[set[str]]:
         """Return, by authority, the canonical IDs of the signers with a signature that is old enough at this time."""
@@ -173,7 +173,7 @@ def _too_few_signers_reason(
         return Reason(Code.ROLE_NOT_MET, "a role has not signed", expected, found=f"{present}; {missing}").listing(signed)
     absent = []
     for position, name in enumerate(names):
-        if position not in matching:
+        if position not in matching and not policy.authorities[rule.of[position]].is_requester:
             absent.append(f"{name} (by a signer that counts already)" if signers[position] else name)
     quantity = ""  # "missing a, b" if all absent authorities must sign; otherwise "missing one of a, b"
     if shortfall < len(absent):
@@ -189,7 +189,7 @@ def _describe_missing_roles(policy: CompiledPolicy, rule: CompiledSignature, sig
         names_in_role, signers_in_role = [], []
         for position, index in enumerate(rule.of):
             authority = policy.authorities[index]
-            if authority.role == role:
+            if authority.role == role and not authority.is_requester:
                 names_in_role.append(authority.verifier.name)
                 signers_in_role.append(signers[position])
         matching = matched_authorities(signers_in_role)

@@ -165,7 +165,7 @@ def evaluate_attestation(
 def _situation(policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: RevokedSigners) -> _Situation:
     results = statement_results(policy, rule, findings, revoked)
     documents, manifest_error = _find_documents(rule, results, findings)
-    documents, vex = _apply_openvex(rule, documents, findings, revoked)
+    documents, vex = _apply_openvex(policy, rule, documents, findings, revoked)
     selection = select_statements(rule, documents)
     types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
     expected = f"{_KINDS[type(rule)].description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
@@ -189,12 +189,12 @@ def _find_documents(
 
 
 def _apply_openvex(
-    rule: CompiledAttestation, documents: list[Verified], findings: Findings, revoked: RevokedSigners
+    policy: CompiledPolicy, rule: CompiledAttestation, documents: list[Verified], findings: Findings, revoked: RevokedSigners
 ) -> tuple[list[Verified], _Vex]:
     """Return scans without the vulnerabilities that OpenVEX suppresses. Other documents stay as they are."""
     if not isinstance(rule, CompiledVulnerabilities):
         return documents, _NO_VEX
-    statements = VexStatements(rule, findings, revoked)
+    statements = VexStatements(policy, rule, findings, revoked)
     may_warn = rule.has_window and not findings.is_projected
     undated = list(advisories.as_if_dated(rule, documents, findings.now)) if may_warn else []
     deciding = statements.deciding_evidence([*documents, *undated])

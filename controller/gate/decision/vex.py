@@ -22,6 +22,7 @@ from controller.gate.decision.findings import AuthorityResult, Findings, authori
 from controller.gate.decision.report import Check, DecidingEvidence, Depth
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.policy.api.predicate_types import OPENVEX, matches_type
+from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledVulnerabilities
 
 if TYPE_CHECKING:
@@ -52,7 +53,9 @@ class VexStatements:
             then ignore the scans that pass only by suppressions.
     """
 
-    def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: RevokedSigners) -> None:
+    def __init__(
+        self, policy: CompiledPolicy, rule: CompiledVulnerabilities, findings: Findings, revoked: RevokedSigners
+    ) -> None:
         self._scan_rule = rule.scan_rule
         self._grace = rule.grace
         self.results: list[AuthorityResult] = [
@@ -66,7 +69,7 @@ class VexStatements:
         self._limit_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
         self._findings = findings
         self._statements_with_evidence = [
-            (replace(_for_image(statement, rule, findings), signer=fact.signer.id), fact.evidence)
+            (replace(_for_image(statement, rule, findings), signer=policy.common_id(fact.signer.id)), fact.evidence)
             for fact in self._facts
             if not fact.problem
             for statement in fact.content

@@ -12,12 +12,14 @@ from typing import Any, Final
 from msgspec import Struct
 
 from controller.base.errors import SigwardError
+from controller.base.model.kms import rotating_key_name
 from controller.base.settings import Limits
 from controller.json_models.status_models import ListingAuthority, RevokedKey
 from controller.kube import resources
 from controller.kube.client import ClusterClient
+from controller.policy.api.field_types import openpgp_signer_id
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS
-from controller.policy.api.status import READY
+from controller.policy.api.status import LISTED_KEYS, READY
 from controller.verify.keys import parse
 
 _OPENPGP: Final = "openpgp:"
@@ -43,7 +45,8 @@ async def read_revoked_keys(
             metadata = policy["metadata"]
             name = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
             for entry in ((policy.get("spec") or {}).get("revoked") or {}).get("keys") or ():
-                fingerprint = entry if entry.startswith(_OPENPGP) else f"sha256:{entry.rpartition(':')[2]}"
+                is_openpgp = entry.startswith(_OPENPGP)
+                fingerprint = openpgp_signer_id(entry) if is_openpgp else f"sha256:{entry.rpartition(':')[2]}"
                 revoking_policies.setdefault(fingerprint, []).append(name)
     if not revoking_policies:
         return []
@@ -81,7 +84,9 @@ def _of_policy(kind: str, policy: _Object) -> Iterator[_Authority]:
         if authority.get("keys") or is_openpgp:
             place = ListingAuthority(kind, metadata.get("namespace") or "", metadata["name"], authority["name"])
             keys = keys_by_name.get(authority["name"], ())
-            is_complete = bool(keys) and len(keys) >= len(authority.get("keys") or ())
+            entries = authority.get("keys") or ()
+            may_have_more = len(keys) >= LISTED_KEYS and any(rotating_key_name(each.get("kms") or "") for each in entries)
+            is_complete = bool(keys) and len(keys) >= len(entries) and not may_have_more
             yield _Authority(place, frozenset(key["sha256"] for key in keys), is_complete, is_openpgp)
 
 

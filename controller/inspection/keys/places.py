@@ -13,7 +13,7 @@ from msgspec import Struct
 from pydantic import ValidationError
 
 from controller.base.errors import Code, Invalid, Reason, Undecided
-from controller.base.model.kms import DisabledKey, KmsKeyName
+from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName, join_versions, rotating_key_name, split_versions
 from controller.inspection.cluster.connection import Environment, LiveCluster, open_configured
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.kms_keys import CommandKmsKeys
@@ -109,19 +109,20 @@ def find_places(fingerprint: str, documents: Sequence[Document], stores: Referen
                     not_before=entry.get("notBefore") or "",
                     not_after=entry.get("notAfter") or "",
                 )
-                listed = _read_fingerprint(entry, document.namespace, stores)
-                if isinstance(listed, Reason):
-                    found.unread.append((place, listed))
-                elif listed == fingerprint:
+                listed = _read_fingerprints(entry, document.namespace, stores)
+                if fingerprint in listed:
                     found.places.append(place)
+                elif reason := next((each for each in listed if isinstance(each, Reason)), None):
+                    found.unread.append((place, reason))
     return found
 
 
 def with_another_key(documents: Sequence[Document], places: Sequence[KeyPlace], pem: str) -> list[Document]:
-    """Return the documents with the key `pem` in place of these entries."""
+    """Return the documents with the key `pem` in place of these entries. `with_another_version` covers `/*`."""
     fields: dict[tuple[str, str, str], set[str]] = defaultdict(set)
     for place in places:
-        fields[place.kind, place.namespace, place.name].add(place.field)
+        if not rotating_key_name(place.source):
+            fields[place.kind, place.namespace, place.name].add(place.field)
 
     def changed(document: Document) -> Document:
         to_replace = fields.get((document.kind, document.namespace, document.name))
@@ -135,6 +136,18 @@ def with_another_key(documents: Sequence[Document], places: Sequence[KeyPlace], 
         return copy
 
     return [changed(document) for document in documents]
+
+
+def with_another_version(answers: Mapping[str, KmsAnswer], fingerprint: str, pem: str) -> dict[str, KmsAnswer]:
+    """Return the responses of key management services with the key `pem` in place of one version of each name with `/*`."""
+    changed = dict(answers)
+    for uri, answer in answers.items():
+        if rotating_key_name(uri) and isinstance(answer, str):
+            versions = split_versions(answer).items()
+            changed[uri] = join_versions(
+                {n: pem if _fingerprint_of(old.encode()) == fingerprint else old for n, old in versions}
+            )
+    return changed
 
 
 def _authorities(document: Document) -> Iterator[tuple[str, Mapping[str, Any]]]:
@@ -154,12 +167,25 @@ def _store_of(entry: Mapping[str, Any], namespace: str) -> tuple[KeyStore, str]:
     return "Inline", ""
 
 
-def _read_fingerprint(entry: Mapping[str, Any], namespace: str, stores: ReferencedObjects) -> str | Reason:
+def _read_fingerprints(entry: Mapping[str, Any], namespace: str, stores: ReferencedObjects) -> list[str | Reason]:
+    """Return the fingerprint of an entry's key, or of each of its versions; or why it is unknown."""
     try:
-        content = _read_key(Key.model_validate(entry), namespace, stores)
-        return content if isinstance(content, Reason) else parse(content).spki_sha256
+        key = Key.model_validate(entry)
+        content = _read_key(key, namespace, stores)
     except ValidationError:
-        return Reason(Code.INVALID_POLICY, "the entry is invalid")
+        return [Reason(Code.INVALID_POLICY, "the entry is invalid")]
+    except Invalid as error:
+        return [without_content(error)]
+    if isinstance(content, Reason):
+        return [content]
+    if rotating_key_name(key.kms or ""):
+        return [_fingerprint_of(pem.encode()) for pem in split_versions(content.decode()).values()]
+    return [_fingerprint_of(content)]
+
+
+def _fingerprint_of(content: bytes) -> str | Reason:
+    try:
+        return parse(content).spki_sha256
     except Invalid as error:
         return without_content(error)
 

@@ -23,7 +23,7 @@ from controller.inspection.inputs import left_out
 from controller.inspection.inputs.compilation import compile_fetching
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.keys.differences import why_undecided, with_discarded_feeds, worse_requirements
-from controller.inspection.keys.places import find_places, with_another_key
+from controller.inspection.keys.places import find_places, with_another_key, with_another_version
 from controller.json_models.key_models import DependentImage, KeyPlace, KeyRemoval
 from controller.json_models.output_models import LeftOut, LeftOutKind, Object
 from controller.messages import mirror_notes
@@ -76,7 +76,9 @@ def try_removal(fingerprint: str, inventory: Inventory, time_limit: float, paral
 
     with collecting_unread() as unread_mirrors:
         before = compile_fetching(documents, 1, roots, more_feeds=feeds)
-        after = compile_fetching(_without_key(documents, found.places, feeds), 2, roots, more_feeds=feeds)
+        unused_key = _unused_key()
+        roots.kms_keys.answers = with_another_version(roots.kms_keys.answers, fingerprint, unused_key)
+        after = compile_fetching(_without_key(documents, found.places, feeds, unused_key), 2, roots, more_feeds=feeds)
         comparison = _Comparison(before, after)
         for name in feeds:
             comparison.add_feed(name)
@@ -109,10 +111,15 @@ def try_removal(fingerprint: str, inventory: Inventory, time_limit: float, paral
     )
 
 
-def _without_key(documents: Sequence[Document], places: Sequence[KeyPlace], feeds: Collection[str]) -> list[Document]:
+def _unused_key() -> str:
+    key = ec.generate_private_key(ec.SECP256R1()).public_key()
+    return key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+def _without_key(
+    documents: Sequence[Document], places: Sequence[KeyPlace], feeds: Collection[str], pem: str
+) -> list[Document]:
     """Take the key out of its places. A feed whose `authority` changes cannot use the build in its status, so drop that."""
-    unused_key = ec.generate_private_key(ec.SECP256R1()).public_key()
-    pem = unused_key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
     return [
         Document({**each.value, "status": {}}) if each.kind == ADVISORY_FEED and each.name in feeds else each
         for each in with_another_key(documents, places, pem)

@@ -25,7 +25,7 @@ from controller.kube.writer import Writer
 from controller.messages.sanitize import clean
 from controller.operator.reverification.signer_changes import Change, Histories, Sighting
 from controller.policy.api.history import NAME, HistorySpec, SeenImage, SeenSigner
-from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 from controller.policy.compile.effect import Effect
 
 _RETRY: Final = 30.0
@@ -139,7 +139,7 @@ class HistoryWriter:
             with contextlib.suppress(SigwardError):  # `_save` tries again, and writes nothing until that succeeds
                 await self._read_again(history, namespace)
         full_before = set(history.full)
-        for changes in history.add(sightings, self._now()):
+        for changes in history.add(sightings, self._now(), _common_names(self._policies.current)):
             for change in changes:
                 _sighting, workload = flushed[_key(change.sighting)]
                 self._report(workload, change)
@@ -180,13 +180,15 @@ class HistoryWriter:
         # The builder is the build system that the provenance names. A single builder is recorded for all signers of the
         # image. `max` picks a non-empty name if there is one.
         builder = max(signature.builder for signature in signatures)
-        entry_by_signer = {signature.signer: seen_signer(signature.signer, builder, now) for signature in signatures}
+        matched_ids = {result.policy for result in results}
+        policies = [
+            each for each in snapshot.policies if (each.known_signers or each.rotating_keys) and each.id in matched_ids
+        ]
+        entry_by_signer = {each.signer: seen_signer(each.signer, builder, now, policies) for each in signatures}
         # Several signers can have the same history entry, for example one workflow that ran for different Git tags.
         distinct_entries = {entry.key: entry for entry in entry_by_signer.values()}
 
         # A signer is confirmed if one of these policies lists it in `knownSigners`. It is then never reported as new.
-        matched_ids = {result.policy for result in results}
-        policies = [policy for policy in snapshot.policies if policy.known_signers and policy.id in matched_ids]
         # A scanner joins all repositories at once, and cannot bring in an image that needs another signature, too.
         of_image = {each.signer for part in requirements if part.kind != "vulnerabilities" for each in part.signed}
         confirmed = {entry.key for entry in entry_by_signer.values()} if of_image else set()
@@ -206,11 +208,11 @@ class HistoryWriter:
         return datetime.fromtimestamp(int(self._clock()), UTC)
 
 
-def seen_signer(signer: Signer, builder: str, now: datetime) -> SeenSigner:
+def seen_signer(signer: Signer, builder: str, now: datetime, policies: Sequence[CompiledPolicy] = ()) -> SeenSigner:
     """Return the entry for a signer. The label of a workflow is its file and its branch: `release.yml@main`."""
-    name, issuer = lasting_name(signer)
-    # Only a keyless signer has an issuer. For a key, `name` is an ID, so the label is the key's readable name.
-    label = name if issuer else signer.name
+    name, issuer = lasting_name(signer, policies)
+    # Only a keyless signer has an issuer. If `name` is only an ID, the label is the signer's readable name.
+    label = signer.name if name == signer.id and not issuer else name
     # A workflow is named like `https://github.com/org/app/.github/workflows/release.yml@refs/heads/main`.
     workflow, _, ref = name.partition("@refs/")
     if ref:
@@ -224,6 +226,16 @@ def seen_signer(signer: Signer, builder: str, now: datetime) -> SeenSigner:
         first_seen=now,
         last_seen=now,
     )
+
+
+def _common_names(snapshot: Snapshot | None) -> dict[str, str]:
+    """Return one name for all entries that a key with `/*` can have in a history: its versions, and its two spellings."""
+    common_names: dict[str, str] = {}
+    for policy in snapshot.policies if snapshot else ():
+        for signer_id, (name, *_) in policy.rotating_keys.items():
+            common_name = f"hashivault://{name.key}/*"
+            common_names |= dict.fromkeys((signer_id, common_name, f"openbao://{name.key}/*"), common_name)
+    return common_names
 
 
 def _content_hash(spec: HistorySpec) -> int:

@@ -10,8 +10,9 @@ The age of an image comes from its `date`: its earliest proven signing time, or 
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
+from types import MappingProxyType
 from typing import Final
 
 from msgspec import Struct
@@ -27,6 +28,8 @@ _RECENT: Final = timedelta(days=30)
 """For this long, an image, a signer, a reported change or the last use of a repository is considered recent."""
 _SPREADING_MINIMUM: Final = 5
 """`SignerSpreading` needs at least this many repositories that a signer began to sign within a day."""
+
+_NO_NAMES: Final[Mapping[str, str]] = MappingProxyType({})
 
 SignerKey = tuple[str, str]
 """The name of a signer and its issuer."""
@@ -64,8 +67,14 @@ class _Reach:
         first_seen: When it was first seen in any.
     """
 
-    def __init__(self, namespaces: Mapping[str, Mapping[str, RepositoryHistory]], now: datetime) -> None:
+    def __init__(
+        self,
+        namespaces: Mapping[str, Mapping[str, RepositoryHistory]],
+        now: datetime,
+        key_of: Callable[[SeenSigner], SignerKey],
+    ) -> None:
         self._now = now
+        self._key_of = key_of
         self.repositories: dict[SignerKey, set[str]] = defaultdict(set)
         self.established: dict[SignerKey, set[str]] = {}
         self.first_seen: dict[SignerKey, datetime] = {}
@@ -75,10 +84,11 @@ class _Reach:
 
     def add(self, history: RepositoryHistory) -> None:
         for signer in history.signers:
-            self.repositories[signer.key].add(history.repository)
-            self.first_seen[signer.key] = min(signer.first_seen, self.first_seen.get(signer.key, signer.first_seen))
+            key = self._key_of(signer)
+            self.repositories[key].add(history.repository)
+            self.first_seen[key] = min(signer.first_seen, self.first_seen.get(key, signer.first_seen))
             if self._now - signer.first_seen >= _DAY:
-                self.established.setdefault(signer.key, set()).add(history.repository)
+                self.established.setdefault(key, set()).add(history.repository)
 
 
 class Histories:
@@ -94,17 +104,23 @@ class Histories:
         self._limits = limits
         self._reported: dict[tuple[str, ...], datetime] = {}  # when a change was reported, by its `reason` and `about`
         self._reach: _Reach | None = None  # made for the first new signer in each call of `add`
+        self._common_names = _NO_NAMES
         self.namespaces: dict[str, dict[str, RepositoryHistory]] = {}
         self.unsaved: set[str] = set()
         self.full: set[str] = set()
 
-    def add(self, sightings: Sequence[Sighting], now: datetime) -> Iterator[list[Change]]:
+    def add(
+        self, sightings: Sequence[Sighting], now: datetime, common_names: Mapping[str, str] = _NO_NAMES
+    ) -> Iterator[list[Change]]:
         """Record images that were found together, and yield a list of changes per image.
 
         The order in which these images were started is unknown, so their dates are not compared with each other. An
         image's predecessor is the last image that its namespace ran from the repository before this call. A repository that
         first appears in this call causes no `SignerChanged`.
+
+        Entries with the same value in `common_names` are one signer, such as the versions of a key.
         """
+        self._common_names = common_names
         self._reported = {key: at for key, at in self._reported.items() if abs(now - at) < _RECENT}
         self._reach = None
         last_images: dict[tuple[str, str], SeenImage] = {}  # by namespace and repository, before any sighting is stored
@@ -134,6 +150,9 @@ class Histories:
                 histories[repository] = recorded
         self.namespaces[namespace] = histories
 
+    def _key_of(self, signer: SeenSigner) -> SignerKey:
+        return self._common_names.get(signer.signer, signer.signer), signer.issuer
+
     def _signer_changes(self, sighting: Sighting, now: datetime, *, is_known_repository: bool) -> Iterator[Change]:
         """Yield the changes for the signers that are new to the repository, and that no policy confirms.
 
@@ -144,21 +163,21 @@ class Histories:
         for histories in self.namespaces.values():
             if repository in histories:
                 earlier_signers += histories[repository].signers
-        known_keys = sighting.confirmed | {earlier.key for earlier in earlier_signers}
+        known_keys = set(map(self._key_of, earlier_signers))
         for signer in sighting.signers:
-            if signer.key in known_keys:
+            if signer.key in sighting.confirmed or self._key_of(signer) in known_keys:
                 continue
-            reach = self._reach = self._reach or _Reach(self.namespaces, now)
+            reach = self._reach = self._reach or _Reach(self.namespaces, now, self._key_of)
             # `earlier_signers` alone would not do: it also has the signers that this call of `add` has just stored.
             if is_known_repository and earlier_signers:
-                is_recent_signer = now - reach.first_seen.get(signer.key, now) < _RECENT
+                is_recent_signer = now - reach.first_seen.get(self._key_of(signer), now) < _RECENT
                 yield _signer_changed(sighting, signer, earlier_signers, is_recent_signer=is_recent_signer)
             yield from self._spreading(sighting, signer, reach)
 
     def _spreading(self, sighting: Sighting, signer: SeenSigner, reach: _Reach) -> Iterator[Change]:
         """Yield a change if the signer has doubled its repositories within a day, by at least `_SPREADING_MINIMUM`."""
-        established = len(reach.established.get(signer.key, ()))
-        added = len(reach.repositories[signer.key]) - established + 1  # with the repository of this sighting
+        established = len(reach.established.get(self._key_of(signer), ()))
+        added = len(reach.repositories[self._key_of(signer)]) - established + 1  # with the repository of this sighting
         # On the first day of the history nothing is established, and every signer would seem to spread.
         if added >= max(_SPREADING_MINIMUM, established) and reach.established:
             text = f"{signer.label} began to sign {added} repositories within a day, and signed {established} before"

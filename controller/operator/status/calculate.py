@@ -21,20 +21,19 @@ from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.field_types import describe_modes
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
-from controller.policy.api.status import EXPIRING, READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
+from controller.policy.api.status import EXPIRING, LISTED_KEYS, READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot, TrustException
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.readiness import first_fault
 from controller.policy.compile.requirements import CompiledAuthority
+from controller.policy.compile.warnings import MANY_VERSIONS
 from controller.policy.lint.conflicts import has_effect
 from controller.policy.lint.revoked_keys import RevokedKeys
 from controller.verify.roots import TrustedRoot
 
 NOT_CHECKED: Final = "NotChecked"
 """The reason of `Ready` for a valid policy while the API server does not send all Pods to the webhook."""
-_LISTED_KEYS: Final = 64
-"""Keys of one authority in a status (`maxItems` of the schema)."""
 _LISTED_NAMES: Final = 5
 _LONGEST_MESSAGE: Final = 2000
 _EMPTY: Final[Mapping[Any, Any]] = MappingProxyType({})
@@ -192,7 +191,7 @@ def _policy_status(document: Document, state: State) -> dict[str, Any]:
     status: dict[str, Any] = {
         "conditions": [ready, expiry, *_outage_condition(policy, state), *_policy_warning(policy, counts, state)],
         "authorities": [
-            {"name": authority.verifier.name, "keys": [_key_entry(key) for key in keys_of(authority)[:_LISTED_KEYS]]}
+            {"name": authority.verifier.name, "keys": [_key_entry(key) for key in _listed_keys(authority, state)]}
             for authority in policy.authorities
         ],
     }
@@ -201,9 +200,19 @@ def _policy_status(document: Document, state: State) -> dict[str, Any]:
     return status | counts
 
 
+def _listed_keys(authority: CompiledAuthority, state: State) -> Sequence[TrustedKey]:
+    """Return the keys for the status. If there are too many, revoked keys stay, because `sigward status` looks for them."""
+    keys = keys_of(authority)
+    if len(keys) <= LISTED_KEYS:
+        return keys
+    return sorted(keys, key=lambda key: (not state.revoked_keys.has(key), key.until is None))[:LISTED_KEYS]
+
+
 def _ready_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     """Return the condition `Ready` of a policy. Of several problems, it names the first."""
-    ready = _condition(READY, "True", "InForce", "; ".join(map(str, policy.warnings)))
+    ready = _condition(
+        READY, "True", "InForce", "; ".join(str(each) for each in policy.warnings if each.rule != MANY_VERSIONS)
+    )
     if fault := first_fault(policy):
         ready = _condition(READY, "False", fault.reason, fault.message)
     elif state.bypass is not None:
@@ -277,10 +286,12 @@ def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, An
 
 
 def _policy_warning(policy: CompiledPolicy, counts: Mapping[str, Any], state: State) -> list[dict[str, Any]]:
-    """Return a warning if a valid policy matches no image, or names a missing namespace. Either may be misspelled."""
+    """Return a warning if a valid policy matches no image, names a missing namespace, or has too many key versions."""
     if policy.invalid_reason is not None:
         return []
     messages = {}
+    if many_versions := [str(each) for each in policy.warnings if each.rule == MANY_VERSIONS]:
+        messages["ManyKeyVersions"] = "; ".join(many_versions)
     if unknown := sorted(name for name in policy.namespace_modes if name not in state.snapshot.namespaces):
         messages["UnknownNamespace"] = f"spec.namespaceModes: there is no namespace {_join_names(unknown)}"
     if counts.get("matched") == 0 and not policy.only_revokes_signers:

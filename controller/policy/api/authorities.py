@@ -66,7 +66,7 @@ class Key(Part):
         description=(
             "A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`, `azurekms://`, "
             "`hashivault://` or `openbao://`. Its public key is refreshed in the background, and is not trusted while it "
-            "is disabled. Not in a TrustPolicy."
+            "is disabled. `hashivault://KEY/*` and `openbao://KEY/*` trust all versions. Not in a TrustPolicy."
         ),
     )
     not_before: Time | None = Field(

@@ -163,7 +163,8 @@ def _check_integer(value: object) -> object:
 
 # The prefix may have any case, because messages print fingerprints as `SHA256:…`.
 _SHA256: Final = "([sS][hH][aA]256:)?[0-9a-f]{64}"
-_OPENPGP: Final = "openpgp:([0-9a-f]{40}|[0-9a-f]{64})"
+# gpg prints a fingerprint in upper case and in groups of four digits, with two spaces in the middle.
+OPENPGP_FINGERPRINT: Final = "openpgp:(( {0,2}[0-9A-Fa-f]{4}){10}|( {0,2}[0-9A-Fa-f]{4}){16})"
 _EXPECTED_FINGERPRINT: Final = (
     "the complete sha256:<64 hex digits> (messages show only the first 12; the status of a policy that trusts the key has "
     "all)"
@@ -178,9 +179,14 @@ def _check_fingerprint(value: object) -> object:
 
 
 def _check_key_fingerprint(value: object) -> object:
-    if isinstance(value, str) and not re.fullmatch(f"{_SHA256}|{_OPENPGP}", value):
+    if isinstance(value, str) and not re.fullmatch(f"{_SHA256}|{OPENPGP_FINGERPRINT}", value):
         raise ValueError(f"expected {_EXPECTED_FINGERPRINT}, or openpgp:<40 or 64 hex digits>")
     return value
+
+
+def openpgp_signer_id(text: str) -> str:
+    """Return the signer ID for a text that matches `OPENPGP_FINGERPRINT`: in lower case, and without spaces."""
+    return text.replace(" ", "").lower()
 
 
 _DNS_LABEL: Final = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
@@ -233,11 +239,11 @@ Fingerprint = Annotated[
 """SHA-256 in hex, with or without the prefix `sha256:`."""
 KeyFingerprint = Annotated[
     str,
-    StringConstraints(min_length=48, max_length=72),
+    StringConstraints(min_length=48, max_length=104),
     BeforeValidator(_check_key_fingerprint),
-    WithJsonSchema({"type": "string", "minLength": 48, "maxLength": 72, "pattern": f"^({_SHA256}|{_OPENPGP})$"}),
+    WithJsonSchema({"type": "string", "minLength": 48, "maxLength": 104, "pattern": f"^({_SHA256}|{OPENPGP_FINGERPRINT})$"}),
 ]
-"""A `Fingerprint`, or `openpgp:` and the fingerprint of an OpenPGP primary key in lower-case hex."""
+"""A `Fingerprint`, or `openpgp:` and the fingerprint of an OpenPGP primary key, also as gpg prints it."""
 LabelKey = Annotated[
     str,
     StringConstraints(

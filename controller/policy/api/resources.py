@@ -113,7 +113,8 @@ class Revoked(Part):
         default=(),
         max_length=1024,
         description=(
-            "Revoked keys: the SHA-256 of the SubjectPublicKeyInfo, or `openpgp:` and the fingerprint of the primary key."
+            "Revoked keys: the SHA-256 of the SubjectPublicKeyInfo, or `openpgp:` and the fingerprint of the primary key, "
+            "also in upper case and with gpg's spaces."
         ),
     )
     certificates: tuple[Fingerprint, ...] = Field(
@@ -138,7 +139,8 @@ class KnownSigner(Part):
         max_length=1024,
         description=(
             "The signer, exactly as `sigward history` or a refusal prints it. A subject that ends with `@refs/tags/*` "
-            "stands for all Git tags. There are no other wildcards."
+            "stands for all Git tags, and `hashivault://KEY/*` for all versions of a key that an authority lists in this "
+            "form. There are no other wildcards."
         ),
     )
     issuer: str | None = Field(

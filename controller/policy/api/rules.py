@@ -12,6 +12,7 @@ from typing import Final
 from pydantic import BaseModel
 
 from controller.base.model.document_places import StoredAs
+from controller.base.model.kms import rotating_key_name
 from controller.base.parsing.field_errors import Problem, show
 from controller.policy.api.authorities import (
     X509,
@@ -24,7 +25,7 @@ from controller.policy.api.authorities import (
     PemSource,
     ValuePattern,
 )
-from controller.policy.api.field_types import MODES_BY_STRICTNESS, OnFinding, Operator, TransparencyLog
+from controller.policy.api.field_types import MODES_BY_STRICTNESS, OPENPGP_FINGERPRINT, OnFinding, Operator, TransparencyLog
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import LabelSelector, Match, MatchCondition, Spec, TrustPolicyResource
 
@@ -41,7 +42,7 @@ REQUIREMENT_KINDS: Final = (
 )
 ATTESTATION_KINDS: Final = ("attestation", "sbom", "provenance", "vulnerabilities")
 """The kinds of requirements about attestations."""
-_SIGNER_ID: Final = re.compile(r"(key|x509):sha256:[0-9a-f]{64}|openpgp:[0-9A-Fa-f]{40,64}")
+_SIGNER_ID: Final = re.compile(r"(key|x509):sha256:[0-9a-f]{64}|openpgp:[0-9A-Fa-f]{40,64}|" + OPENPGP_FINGERPRINT)
 _PEM_SOURCES: Final = ("pem", "secretKeyRef", "configMapKeyRef")
 
 
@@ -308,8 +309,11 @@ def check_cluster_references(spec: BaseModel) -> Iterator[Problem]:
 
 def _check_known_signers(spec: Spec) -> Iterator[Problem]:
     for index, entry in enumerate(spec.known_signers):
-        if entry.issuer is None and not _SIGNER_ID.fullmatch(entry.signer):
-            expected = "a subject together with issuer, or key:sha256:HEX, x509:sha256:HEX or openpgp:FINGERPRINT"
+        if entry.issuer is None and not _SIGNER_ID.fullmatch(entry.signer) and not rotating_key_name(entry.signer):
+            expected = (
+                "a subject together with issuer, or key:sha256:HEX, x509:sha256:HEX, openpgp:FINGERPRINT or "
+                "hashivault://KEY/*"
+            )
             yield Problem(
                 f"spec.knownSigners[{index}].signer", "names no signer", expected=expected, found=show(entry.signer)
             )

@@ -19,7 +19,9 @@ REGISTRY_UNAVAILABLE: Final = "RegistryUnavailable"
 REFRESHED: Final = "Refreshed"
 """Type of the condition: the last refresh of a feed has succeeded."""
 WARNING: Final = "Warning"
-"""Type of the condition: the object is valid, but names or matches nothing. The condition is absent unless true."""
+"""Type of the condition: the object is valid, but names or matches nothing, or nears a limit. Absent unless true."""
+LISTED_KEYS: Final = 64
+"""Keys of one authority in a status."""
 
 _MAX_INT32: Final = 2**31 - 1
 
@@ -71,7 +73,9 @@ class AuthorityStatus(Part):
     """The keys and certificates of an authority."""
 
     name: Name = Field(description="Name of the authority.")
-    keys: tuple[KeyStatus, ...] = Field(default=(), max_length=64, description="Keys and trust anchors of the authority.")
+    keys: tuple[KeyStatus, ...] = Field(
+        default=(), max_length=LISTED_KEYS, description="Keys and trust anchors of the authority."
+    )
 
 
 class ImagesStatus(Part):

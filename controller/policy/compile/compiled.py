@@ -194,6 +194,8 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         help: Its `message` and `helpUrl`.
         new_signers: Effect of a signer that is not in `known_signers`, if the mode were Enforce.
         known_signers: The entries of `knownSigners`: signers that the author has confirmed, so that they are not new.
+        rotating_keys: The names with `/*` in its authorities, by the signer ID of each version. The versions of such a key
+            are one signer, whichever authority accepts them.
         keep_tag_reason: The author's reason for `unsafeKeepTag`, which leaves tags in Pods unpinned. Empty if it is not set.
         namespace_modes: The namespaces with another mode than `mode`. All other fields are for `mode`, so an image must be
             evaluated with the result of `in_namespace`.
@@ -220,10 +222,15 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     help: Help = NO_HELP
     new_signers: Effect = Effect.IGNORE
     known_signers: tuple[CompiledKnownSigner, ...] = ()
+    rotating_keys: Mapping[str, tuple[KmsKeyName, ...]] = field(default_factory=dict)
     keep_tag_reason: str = ""
     namespace_modes: Mapping[str, Mode] = field(default_factory=dict)
     variants: tuple["CompiledPolicy", ...] = ()
     revision: Revision | None = None
+
+    def common_id(self, signer_id: str) -> str:
+        """Return the name with `/*` for a version of a rotating key. Any other signer ID is returned unchanged."""
+        return self.rotating_keys[signer_id][0].uri if signer_id in self.rotating_keys else signer_id
 
     def with_revision(self, revision: Revision | None) -> "CompiledPolicy":
         """Return the policy with this revision in all its modes."""

@@ -19,7 +19,14 @@ from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.policy.api.field_types import MODES_BY_STRICTNESS, DigestText, Fingerprint, KeyFingerprint, Mode
+from controller.policy.api.field_types import (
+    MODES_BY_STRICTNESS,
+    DigestText,
+    Fingerprint,
+    KeyFingerprint,
+    Mode,
+    openpgp_signer_id,
+)
 from controller.policy.api.resources import LabelSelector, MatchCondition, NamespaceMode
 from controller.policy.api.rules import selector_problems
 from controller.policy.api.selectors import Selector
@@ -154,7 +161,7 @@ def _read_valid_entries(entries: object, entry_type: TypeAdapter[str], *, conver
 def revoked_signer_id(fingerprint: str) -> str:
     """Return the signer ID for an entry of `revoked.keys`, which is `openpgp:HEX`, `sha256:HEX` or just `HEX`."""
     if fingerprint.startswith("openpgp:"):
-        return fingerprint
+        return openpgp_signer_id(fingerprint)
     return f"key:sha256:{fingerprint[-_SHA256_HEX_DIGITS:]}"
 
 

@@ -26,7 +26,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.policy.api import rules
 from controller.policy.api.authorities import Authority
-from controller.policy.api.field_types import NewSigners, OnUnavailable, Platforms
+from controller.policy.api.field_types import NewSigners, OnUnavailable, Platforms, openpgp_signer_id
 from controller.policy.api.files import Document
 from controller.policy.api.resources import Match, MatchCondition, Spec, TrustPolicyResource
 from controller.policy.api.selectors import Selector
@@ -45,13 +45,14 @@ from controller.policy.compile.compiled import (
 from controller.policy.compile.context import AuthorityContext, compile_without_root
 from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.invalid_policy import refusing_policy, revoked_certificate_id, revoked_signer_id
+from controller.policy.compile.key_versions import find_rotating_keys
 from controller.policy.compile.keys import compile_keys
 from controller.policy.compile.policy_size import expressions_length, find_size_problem, is_oversized_trust_policy
 from controller.policy.compile.references import references_of
 from controller.policy.compile.requirements import CompiledAuthority, request_variables
 from controller.policy.compile.roots import Roots, root_problems
 from controller.policy.compile.rules import compile_requirements
-from controller.policy.compile.warnings import authority_warnings, disabled_key_warnings
+from controller.policy.compile.warnings import authority_warnings, disabled_key_warnings, many_versions_warnings
 
 if TYPE_CHECKING:
     from controller.policy.compile import certificates, keyless, openpgp
@@ -188,7 +189,11 @@ def _compile_spec(spec: Spec, document: Document, problems: Problems, roots: Roo
     repositories = _parse_repositories(spec.signature_repositories, problems)
     warnings: tuple[PolicyWarning, ...] = ()
     if not problems:  # only a valid policy gets warnings
-        warnings = (*authority_warnings(spec, compiled_authorities, requirements), *disabled_key_warnings(spec, roots.data))
+        warnings = (
+            *authority_warnings(spec, compiled_authorities, requirements),
+            *disabled_key_warnings(spec, roots.data),
+            *many_versions_warnings(spec, compiled_authorities, limits),
+        )
     return CompiledPolicy(
         id=identifier,
         mode=spec.mode,
@@ -207,6 +212,7 @@ def _compile_spec(spec: Spec, document: Document, problems: Problems, roots: Roo
         keep_tag_reason=spec.unsafe_keep_tag.reason if spec.unsafe_keep_tag else "",
         new_signers=_NEW_SIGNER_EFFECTS[spec.new_signers or NewSigners.REPORT],
         known_signers=_compile_known_signers(spec, problems),
+        rotating_keys={} if problems else find_rotating_keys(spec.authorities, roots.data),
     )
 
 
@@ -284,9 +290,8 @@ def _parse_repositories(texts: tuple[str, ...], problems: Problems) -> tuple[Rep
 def _compile_known_signers(spec: Spec, problems: Problems) -> tuple[CompiledKnownSigner, ...]:
     known_signers: list[CompiledKnownSigner] = []
     for index, entry in enumerate(spec.known_signers):
-        # With an issuer, the signer is a keyless identity, which is case-sensitive. Without an issuer, it is a
-        # fingerprint: gpg prints it in upper case, and Sigward compares it in lower case.
-        signer = entry.signer if entry.issuer else entry.signer.lower()
+        is_openpgp = not entry.issuer and entry.signer.startswith("openpgp:")
+        signer = openpgp_signer_id(entry.signer) if is_openpgp else entry.signer
         images = _parse_patterns(entry.images or (), f"spec.knownSigners[{index}].images", problems)
         known_signers.append(CompiledKnownSigner(signer, entry.issuer or "", images))
     return tuple(known_signers)

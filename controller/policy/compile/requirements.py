@@ -56,6 +56,7 @@ class CompiledAuthority(Struct, frozen=True):
         signing_profile: The first profile of AWS Signer that it trusts, for advice; empty if it has none.
         is_github_workflow: Whether it trusts an identity of GitHub Actions, for advice.
         identities: The subjects of the keyless identities that it trusts, as the policy writes them, for advice.
+        is_requester: Whether it belongs to the requester of a SigningRequest, so that no message asks for its signature.
     """
 
     verifier: EvidenceVerifier
@@ -68,6 +69,7 @@ class CompiledAuthority(Struct, frozen=True):
     signing_profile: str = ""
     is_github_workflow: bool = False
     identities: tuple[str, ...] = ()
+    is_requester: bool = False
 
 
 class CompiledSignature(Struct, frozen=True):

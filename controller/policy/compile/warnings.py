@@ -1,4 +1,4 @@
-"""Warnings about the authorities of a valid policy: unused authorities, shared signers, and disabled KMS keys.
+"""Warnings about the authorities of a valid policy: unused authorities, shared signers, and the state of KMS keys.
 
 They are computed when the policy is compiled. The webhook for policies returns them as warnings, and the status of the
 policy and `sigward lint` contain them.
@@ -7,7 +7,7 @@ A signer counts only once towards a threshold. So if two authorities trust the s
 single authority, which may surprise the author.
 """
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
@@ -15,9 +15,11 @@ from msgspec import Struct
 from controller.base import on_demand
 from controller.base.model.kms import DisabledKey, KmsKeyName
 from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys
+from controller.base.settings import Limits
 from controller.policy.api.authorities import X509, Authority, Identity, Key, Keyring, ValuePattern
 from controller.policy.api.resources import Spec
 from controller.policy.compile.compiled import CompiledPolicy, PolicyWarning
+from controller.policy.compile.key_versions import vault_names
 from controller.policy.compile.references import ReferencedObjects
 from controller.policy.compile.requirements import (
     CompiledAttestation,
@@ -43,6 +45,9 @@ DISABLED_KEY_STEP: Final = (
     "because disabling has no effect on a pem key"
 )
 """How the documents of a disabled key can refuse an image again. `notAfter` accepts provably older signatures."""
+MANY_VERSIONS: Final = "many-key-versions"
+_WARNED_SHARE: Final = 0.8
+"""Of `limits.verifications`."""
 WHY: Final = {
     UNUSED: "no requirement uses this authority, so its signatures have no effect",
     SHARED_KEY: "two authorities trust the same key, which counts as a single signer for both",
@@ -72,13 +77,15 @@ def authority_warnings(
     """Return the warnings about a valid policy, in the order of its authorities."""
     used_indexes = _find_used_authorities(requirements)
     indexes_by_signer: dict[Hashable, dict[int, None]] = {}  # the values are ordered sets
+    rotating_uris = {name.key: name.uri for name in vault_names(spec.authorities) if name.has_all_versions}
+    common_uris = {name.uri: rotating_uris.get(name.key, name.uri) for name in vault_names(spec.authorities)}
     for index, (authority, compiled_authority) in enumerate(zip(spec.authorities, compiled, strict=True)):
         field = f"spec.authorities[{index}]"
         if index not in used_indexes:
             yield PolicyWarning(UNUSED, WHY[UNUSED], field, authority.name)
         # Warn once per rule and earlier authority, even if the two authorities share a whole key ring.
         reported: set[tuple[str, int]] = set()
-        for signer in _list_signers(authority, compiled_authority.verifier):
+        for signer in _list_signers(authority, compiled_authority.verifier, common_uris):
             rule = signer.lint_rule
             indexes = indexes_by_signer.setdefault((rule, signer.identity), {})
             indexes[index] = None
@@ -116,6 +123,20 @@ def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[Polic
                 yield PolicyWarning(DISABLED_KEY, f"{why}: {DISABLED_KEY_STEP}", field, key.kms)
 
 
+def many_versions_warnings(spec: Spec, compiled: Sequence[CompiledAuthority], limits: Limits) -> Iterator[PolicyWarning]:
+    """Return a warning for every authority whose oldest key versions will soon be beyond `limits.verifications`."""
+    for index, (authority, compiled_authority) in enumerate(zip(spec.authorities, compiled, strict=True)):
+        verifier = compiled_authority.verifier
+        uris = [name.uri for name in vault_names([authority]) if name.has_all_versions]
+        work = sum(key.work for key in verifier.trusted) if uris and isinstance(verifier, HasTrustedKeys) else 0
+        if work >= _WARNED_SHARE * limits.verifications:
+            why = (
+                f"trying all versions of the key takes {work} of {limits.verifications} verifications, and beyond that, "
+                "images of the oldest versions are refused: raise min_decryption_version in Vault, or limits.verifications"
+            )
+            yield PolicyWarning(MANY_VERSIONS, why, f"spec.authorities[{index}]", ", ".join(uris))
+
+
 def disabled_key_notes(policies: Iterable[CompiledPolicy]) -> Iterator[str]:
     """Describe the disabled keys of these policies. No verdict shows that their documents are left unchecked."""
     for policy in policies:
@@ -134,15 +155,20 @@ def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[i
     return indexes
 
 
-def _list_signers(authority: Authority, verifier: EvidenceVerifier) -> Iterator[_ComparableSigner]:
-    """Yield the signers of an authority. `verifier` is its compiled form, which has the parsed keys and certificates."""
+def _list_signers(
+    authority: Authority, verifier: EvidenceVerifier, common_uris: Mapping[str, str]
+) -> Iterator[_ComparableSigner]:
+    """Yield the signers of an authority. `verifier` is its compiled form, which has the parsed keys and certificates.
+
+    `common_uris` maps each name of a Vault key to its name with `/*`, if the policy has that, too.
+    """
     has_keys = bool(authority.keys or authority.openpgp)
     if has_keys and isinstance(verifier, HasTrustedKeys):
         for key in verifier.trusted:
             yield _ComparableSigner(SHARED_KEY, identity=key.sha256, description=f"SHA256:{key.sha256[:12]}…")
     # Two authorities with the same source share a key, even while that key cannot be read.
     for source in _describe_key_sources(authority):
-        yield _ComparableSigner(SHARED_KEY, identity=source, description=source)
+        yield _ComparableSigner(SHARED_KEY, identity=common_uris.get(source, source), description=source)
     if authority.keyless:
         for identity in authority.keyless.identities:
             yield _keyless_signer(identity)

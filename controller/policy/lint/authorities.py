@@ -14,7 +14,7 @@ from controller.base.model.validity import format_time
 from controller.base.model.verified import Incomplete, TrustedKey
 from controller.policy.api.authorities import Authority, ClaimPattern, Identity, ValuePattern
 from controller.policy.api.field_types import TransparencyLog
-from controller.policy.compile.warnings import DISABLED_KEY
+from controller.policy.compile.warnings import DISABLED_KEY, MANY_VERSIONS
 from controller.policy.lint import identities, reusable_workflows
 from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintSeverity
 from controller.policy.lint.revoked_keys import RevokedKeys
@@ -39,8 +39,8 @@ def check(policy: LintedPolicy, revoked_keys: RevokedKeys, now: float, soon: flo
         yield from _check_expiry(policy, keys, field, now, soon)
     # Pass on the warnings from compiling the policy: unused authorities, and signers that two authorities share.
     for warning in policy.compiled.warnings:
-        # A key that is disabled in its KMS is not a mistake in the policy. The policy's status condition `Ready` shows it.
-        if warning.rule != DISABLED_KEY:
+        # The state of a key in its KMS is not a mistake in the policy. The policy's status shows it.
+        if warning.rule not in {DISABLED_KEY, MANY_VERSIONS}:
             yield policy.finding(warning.rule, warning.field, warning.found)
 
 

@@ -281,7 +281,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "kms-key-may-change": LintRule(
             _WARNING,
             "after a rotation or a change of the alias, only the new key is trusted, and images signed before are refused",
-            "name the key's version (AWS: its ARN), and list both keys during a rotation",
+            "name the key's version (AWS: its ARN), and list both keys during a rotation; or in Vault, name all with /*",
         ),
         "revocation-skipped": LintRule(
             _INFO,

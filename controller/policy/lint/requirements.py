@@ -310,7 +310,7 @@ def _possible_signers(policy: LintedPolicy, index: int) -> frozenset[str]:
     """
     verifier = policy.compiled.authorities[index].verifier
     if policy.spec.authorities[index].keys and isinstance(verifier, HasTrustedKeys) and verifier.trusted:
-        return frozenset(key.sha256 for key in verifier.trusted)
+        return frozenset(policy.compiled.common_id(f"key:sha256:{key.sha256}") for key in verifier.trusted)
     return frozenset({f"*{index}"})
 
 

@@ -32,6 +32,10 @@ class RevokedKeys:
                 for signer in policy.revoked.signers:
                     self._by_digits[_digits(signer)].append(policy)
 
+    def has(self, key: TrustedKey) -> bool:
+        """Whether any ClusterTrustPolicy revokes the key."""
+        return not key.revocable_as.isdisjoint(self._ids)
+
     def unretired_keys(self, policy: CompiledPolicy, authority: CompiledAuthority, now: float) -> list[TrustedKey]:
         """Return the keys of an authority, without those that are revoked or expired and have a valid successor.
 
@@ -40,9 +44,7 @@ class RevokedKeys:
         keys = authority.verifier.trusted if isinstance(authority.verifier, HasTrustedKeys) else ()
 
         def is_distrusted(key: TrustedKey) -> bool:
-            is_revoked = not key.revocable_as.isdisjoint(policy.revoked.signers) or not key.revocable_as.isdisjoint(
-                self._ids
-            )
+            is_revoked = not key.revocable_as.isdisjoint(policy.revoked.signers) or self.has(key)
             return is_revoked or (key.until is not None and key.until <= now)
 
         # An anchor for timestamps is not the successor of an anchor for signers, nor the other way around.

@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from yarl import URL
 
 from controller.base.errors import Code, Undecided
-from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName
+from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName, join_versions
 from controller.base.remedy import Remedy
 from controller.base.settings.kms import VaultSettings
 from controller.registry.auth.cloud.services import IdentityServices, check, secret, service_url
@@ -48,7 +48,7 @@ class _VaultServer:
 
 
 async def fetch_from_vault(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
-    """Fetch the named version of a key, or else its latest version."""
+    """Fetch the named versions of a key, or else its latest version."""
     environment, settings = access.environment, access.settings.vault
     address_variable = next(filter(environment.get, ("VAULT_ADDR", "BAO_ADDR")), None)
     if address_variable and (user_token := environment.get("VAULT_TOKEN") or environment.get("BAO_TOKEN")):
@@ -104,7 +104,7 @@ async def _log_in(server: _VaultServer, settings: VaultSettings, service_account
 
 
 async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: str, max_bytes: int) -> KmsAnswer:
-    """Read a key of the transit engine at `mount`, and return the public key of the wanted version as PEM."""
+    """Read a key of the transit engine at `mount`, and return the public keys of the wanted versions as PEM."""
     path = f"{mount}/keys/{name.key}"
     response = await server.ask(path, token, max_bytes=max_bytes)  # the response lists all versions, whichever is wanted
     if len(response.body) > max_bytes:
@@ -118,12 +118,19 @@ async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: 
     # A derived key has a different key pair for each context, so it has no single public key.
     if not key["supports_signing"] or key["derived"]:
         return NOT_FOR_SIGNING
-    version = int(name.version or key["latest_version"])
+    version = int(key["latest_version"] if name.has_all_versions or not name.version else name.version)
     # The server itself verifies no signature of an older version, or of a key that OpenBao has soft-deleted.
     if version < key["min_decryption_version"] or key.get("soft_deleted"):
         return DisabledKey()
     if str(version) not in key["keys"]:
         return NO_SUCH_KEY
+    if name.has_all_versions:
+        verifying = (number for number in map(int, key["keys"]) if number >= key["min_decryption_version"])
+        return join_versions({number: _pem_of(key, number) for number in verifying})
+    return _pem_of(key, version)
+
+
+def _pem_of(key: Mapping[str, Any], version: int) -> str:
     public_key = str(key["keys"][str(version)]["public_key"])
     # Vault gives an Ed25519 key as base64 of its raw bytes, and every other key as PEM.
     if key["type"] == "ed25519":

@@ -8,7 +8,7 @@ must not come from the requester, and it expires after `approvalLifetime`, a fie
 ordinary policy evaluation sees no signatures except approvals.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, Protocol, runtime_checkable
 
@@ -27,6 +27,7 @@ from controller.base.model.verified import (
     map_facts,
 )
 from controller.gate.decision.reasons import hinted_type
+from controller.policy.compile.compiled import CompiledPolicy
 from controller.tools.signing.people import People
 from controller.tools.signing.request import APPROVES, RESULT_OF, ParsedRequest
 from controller.tools.signing.signer import ValidSigner
@@ -97,10 +98,17 @@ class _RecognizesSigners(Protocol):
         """Return whether the authority lists the signer of another authority's fact, even if it rejects this signature."""
 
 
-def lists_signer(verifier: EvidenceVerifier, fact: Verified) -> bool:
-    """Whether an authority lists the key or subject of a signature, regardless of its additional conditions."""
-    keys = {fact.signer.key, *fact.signer.other_keys}
-    if isinstance(verifier, HasTrustedKeys) and any(trusted.sha256 in keys for trusted in verifier.trusted):
+def lists_signer(policy: CompiledPolicy, verifier: EvidenceVerifier, fact: Verified) -> bool:
+    """Whether an authority lists the key or subject of a signature, regardless of its additional conditions.
+
+    Another version of the key is enough, if the policy names the key with `/*`.
+    """
+
+    def names_of(keys: Iterable[str]) -> set[str]:
+        return {name for key in keys for name in (key, *map(str, policy.rotating_keys.get(f"key:sha256:{key}", ())))}
+
+    listed_keys = [trusted.sha256 for trusted in verifier.trusted] if isinstance(verifier, HasTrustedKeys) else []
+    if names_of(listed_keys) & names_of({fact.signer.key, *fact.signer.other_keys}):
         return True
     return isinstance(verifier, _RecognizesSigners) and verifier.recognizes_signer(fact)
 
@@ -111,19 +119,19 @@ class ApprovalRule:
     Attributes:
         approvals: The verified signatures that approve the request.
         ignored: Why the remaining verified signatures are not accepted, by the names of authority and signer.
+        requester_authorities: The authorities as which the requester can sign. Their signatures never approve this request.
     """
 
     def __init__(self, request: ParsedRequest, signer: ValidSigner, clock: Callable[[], float]) -> None:
         """`signer` is the Signer resource with the rules for approvals. The maker of a signature is `fact.signer`."""
         self._request, self._clock, self._lifetime = request, clock, signer.approval_lifetime
         self._keyless_authorities = {authority.name for authority in signer.spec.authorities if authority.keyless}
-        self._people = People(signer.spec)
-        # The authorities as which the requester can sign. Their signatures never approve this request.
-        self._requester_authorities = self._people.authorities_of(request.requester)
+        self._people, self._policy = People(signer.spec), signer.policy
+        self.requester_authorities = self._people.authorities_of(request.requester)
         self._requester_verifiers = [
             authority.verifier
             for authority in signer.policy.authorities
-            if authority.verifier.name in self._requester_authorities
+            if authority.verifier.name in self.requester_authorities
         ]
         self._verified_evidence_ids: set[str] = set()
         self._refusals_by_evidence_id: dict[str, Reason] = {}
@@ -216,8 +224,8 @@ class ApprovalRule:
     def _is_requester(self, fact: Verified) -> bool:
         """Whether the authority, key or identity of a signature is listed as the requester's. Nothing is verified."""
         return (
-            fact.authority in self._requester_authorities
-            or any(lists_signer(verifier, fact) for verifier in self._requester_verifiers)
+            fact.authority in self.requester_authorities
+            or any(lists_signer(self._policy, verifier, fact) for verifier in self._requester_verifiers)
             or self._people.may_be_same_person(self._request.requester, fact.signer.identity)
         )
 

@@ -101,7 +101,7 @@ async def evaluate(request: ParsedRequest, signer: ValidSigner, evaluator: Reque
             why_ignored[fact.authority, fact.signer.name] = problem
         else:
             usable_facts.append(fact)
-    approvals = _Approvals(signer, usable_facts)
+    approvals = _Approvals(signer, usable_facts, approval_filter.requester_authorities)
 
     # 3. Count the people behind the approvals, and decide.
     results: list[RequirementResult] = []
@@ -137,7 +137,11 @@ async def evaluate(request: ParsedRequest, signer: ValidSigner, evaluator: Reque
 def _filtered_snapshot(signer: ValidSigner, rule: ApprovalRule) -> Snapshot:
     """Return the policies to evaluate: the Signer's policy with filtered verifiers, and the cluster's revocations."""
     authorities = tuple(
-        replace(authority, verifier=FilteredVerifier(authority.verifier, rule.filter_facts, rule.record_refusal))
+        replace(
+            authority,
+            verifier=FilteredVerifier(authority.verifier, rule.filter_facts, rule.record_refusal),
+            is_requester=authority.verifier.name in rule.requester_authorities,
+        )
         for authority in signer.policy.authorities
     )
     requirements = tuple(map(_without_harmless_warnings, signer.policy.requirements))
@@ -192,7 +196,9 @@ def _rule_accepts(rule: Signature, fact: Verified) -> bool:
 class _Approvals:
     """The approvals of a request, with their possible authors."""
 
-    def __init__(self, signer: ValidSigner, facts: Sequence[Verified]) -> None:
+    def __init__(self, signer: ValidSigner, facts: Sequence[Verified], requester_authorities: frozenset[str]) -> None:
+        self._policy = signer.policy
+        self.requester_authorities = requester_authorities
         self.facts = sorted(facts, key=lambda fact: (fact.authority, fact.signer.name))
         self.rules: Mapping[str, Signature] = {
             requirement.name: requirement.signature for requirement in signer.spec.require if requirement.signature
@@ -204,7 +210,7 @@ class _Approvals:
             authority.verifier for authority in signer.policy.authorities if authority.verifier.name in personal_names
         ]
         # Maps the ID of each signer to a common ID. For example, a key and a certificate for this key share it.
-        self._canonical_signer_ids = unify_signers(fact.signer for fact in facts)
+        self._canonical_signer_ids = unify_signers((fact.signer for fact in facts), signer.policy.rotating_keys)
 
     def too_few_people(self, result: RequirementResult) -> str:
         """Return a message if a `signature` requirement has enough signers, but too few people; otherwise empty."""
@@ -238,7 +244,7 @@ class _Approvals:
         names |= self.people.users(fact.authority)
         # Example: the authority of a team has accepted a key that alice's personal authority lists too.
         for verifier in self._personal_verifiers:
-            if lists_signer(verifier, fact):
+            if lists_signer(self._policy, verifier, fact):
                 names |= self.people.users(verifier.name)
         return Candidate(fact.authority, frozenset(names))
 
@@ -274,6 +280,7 @@ def _describe_failure(result: RequirementResult, approvals: _Approvals) -> Itera
         yield f"approved by {reason.found}"  # too few approvals; `found` names them
     elif rule and not any(_rule_accepts(rule, fact) for fact in approvals.facts):
         names = [candidate.authority for candidate in approvals.people.candidates(rule)]
+        names = [name for name in names if name not in approvals.requester_authorities]
         yield f"no approval yet; missing {rule.threshold} of {shorten(names)}"
         if not result.checks and reason.cause:  # no signature was checked; `cause` says why evidence was unreadable
             yield str(reason.cause)

@@ -133,9 +133,16 @@ class People:
         return frozenset(user for users in self._users.values() for user in users if self.may_be_same_person(user, identity))
 
     def authorities_of(self, requester: str) -> frozenset[str]:
-        """Return the authorities that cannot approve the requests of a user."""
+        """Return the authorities that cannot approve the requests of a user: they list the user, or trust nobody else."""
+
+        def is_requester(name: str | None) -> bool:
+            return self.may_be_same_person(requester, name or "")
+
         return frozenset(
-            name for name, users in self._users.items() if any(self.may_be_same_person(requester, user) for user in users)
+            authority.name
+            for authority in self._spec.authorities
+            if any(map(is_requester, self._users[authority.name]))
+            or (authority.keyless and all(is_requester(each.subject.exact) for each in authority.keyless.identities))
         )
 
     def candidates(self, rule: Signature) -> list[Candidate]:

@@ -9,8 +9,9 @@ The `fingerprint` of an authority is a hash of everything that it trusts. Result
 import base64
 import binascii
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
@@ -78,6 +79,7 @@ class KeyedAuthority:
         "_listed_fingerprints",
         "_log_required",
         "_root",
+        "_rotating_key",
         "description",
         "fingerprint",
         "name",
@@ -91,15 +93,17 @@ class KeyedAuthority:
         root: TrustedRoot | None = None,
         log_required: bool = False,
         limits: Limits | None = None,
+        rotating_key: str = "",
     ) -> None:
         """Trust any of `keys`.
 
         Args:
             name: The authority's name in its policy.
-            keys: At least one.
+            keys: At least one, in the order in which they are tried.
             root: The trusted logs and timestamp authorities. Without it, no log entry is accepted and no time is proven.
             log_required: Whether a log of `root` must contain the signature, and its time must be proven.
             limits: Bounds for the evidence.
+            rotating_key: A name such as `hashivault://KEY/*` whose versions are among `keys`, for refusals.
 
         Raises:
             Invalid: `InvalidPolicy` if there are no keys.
@@ -122,6 +126,7 @@ class KeyedAuthority:
             on_demand.load(proofs)
         self._log_required = log_required
         self._limits = limits or Limits()
+        self._rotating_key = rotating_key
         self.name = name
         self.description = _list_keys([str(trusted_key) for trusted_key in self._keys])
         self._listed_fingerprints = _list_keys([trusted_key.key.fingerprint for trusted_key in self._keys])
@@ -141,7 +146,11 @@ class KeyedAuthority:
         """Return the trusted keys and certificates."""
         return tuple(
             TrustedKey(
-                each.key.spki_sha256, each.window.end, frozenset({f"key:sha256:{each.key.spki_sha256}"}), each.window.start
+                each.key.spki_sha256,
+                each.window.end,
+                frozenset({f"key:sha256:{each.key.spki_sha256}"}),
+                each.window.start,
+                work=each.key.cost * len(each.key.schemes),
             )
             for each in self._keys
         )
@@ -242,9 +251,9 @@ class KeyedAuthority:
         signers: dict[NamedKey, bytes] = {}
         for signature, hint in _signatures_and_hints(evidence):
             hinted_key = self._by_hint.get(hint)
-            keys_to_try = self._keys
+            keys_to_try: Iterable[NamedKey] = self._keys
             if hinted_key:
-                keys_to_try = (hinted_key, *(trusted_key for trusted_key in self._keys if trusted_key is not hinted_key))
+                keys_to_try = chain([hinted_key], (other for other in self._keys if other is not hinted_key))
             for trusted_key in keys_to_try:
                 if trusted_key not in signers and trusted_key.key.verifies(signature, message):
                     signers[trusted_key] = signature
@@ -311,6 +320,8 @@ class KeyedAuthority:
         error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
         if logged := _logged_key(evidence):
             error.noting(DecidingClue.LOGGED_KEY, logged)
+        if self._rotating_key and not evidence.material.certificate:
+            error.noting(Clue.REMARK, f"a new version of {self._rotating_key} can take up to kms.refresh to be trusted")
         return error.noting(Clue.SHORT_PHRASE, phrase)
 
     def _find_signer_of_halves(self, evidence: Evidence, message: Message) -> NamedKey | None:
