@@ -443,7 +443,8 @@ spec:
                           kms:
                             description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                               `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                              and is not trusted while it is disabled. Not in a TrustPolicy.'
+                              and is not trusted while it is disabled. `hashivault://KEY/*` and `openbao://KEY/*` trust all
+                              versions. Not in a TrustPolicy.'
                             type: string
                             minLength: 1
                             maxLength: 2048
@@ -1781,7 +1782,8 @@ spec:
                   properties:
                     signer:
                       description: The signer, exactly as `sigward history` or a refusal prints it. A subject that ends with
-                        `@refs/tags/*` stands for all Git tags. There are no other wildcards.
+                        `@refs/tags/*` stands for all Git tags, and `hashivault://KEY/*` for all versions of a key that an
+                        authority lists in this form. There are no other wildcards.
                       type: string
                       minLength: 1
                       maxLength: 1024
@@ -1820,14 +1822,14 @@ spec:
                     x-kubernetes-list-type: atomic
                   keys:
                     description: 'Revoked keys: the SHA-256 of the SubjectPublicKeyInfo, or `openpgp:` and the fingerprint
-                      of the primary key. At most 1,024 entries.'
+                      of the primary key, also in upper case and with gpg''s spaces. At most 1,024 entries.'
                     type: array
                     maxItems: 1024
                     items:
                       type: string
                       minLength: 48
-                      maxLength: 72
-                      pattern: ^(([sS][hH][aA]256:)?[0-9a-f]{64}|openpgp:([0-9a-f]{40}|[0-9a-f]{64}))$
+                      maxLength: 104
+                      pattern: ^(([sS][hH][aA]256:)?[0-9a-f]{64}|openpgp:(( {0,2}[0-9A-Fa-f]{4}){10}|( {0,2}[0-9A-Fa-f]{4}){16}))$
                     x-kubernetes-list-type: atomic
                   certificates:
                     description: Revoked certificates, by SHA-256. Certificates below a revoked one are not trusted either.

@@ -198,7 +198,8 @@ spec:
                           kms:
                             description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                               `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                              and is not trusted while it is disabled. Not in a TrustPolicy.'
+                              and is not trusted while it is disabled. `hashivault://KEY/*` and `openbao://KEY/*` trust all
+                              versions. Not in a TrustPolicy.'
                             type: string
                             minLength: 1
                             maxLength: 2048
