@@ -7,12 +7,12 @@ import asyncio
 import sys
 from collections.abc import AsyncIterator
 
-from bench import find, installing, lookups, replicas, serving, signer_year, startup, verification
+from bench import find, installing, key_versions, lookups, replicas, serving, signer_year, startup, verification
 from bench.table import Row, print_table
 
 
 async def _rows() -> AsyncIterator[Row]:
-    for part in (startup, lookups, verification, serving, installing, signer_year, replicas, find):
+    for part in (startup, lookups, verification, key_versions, serving, installing, signer_year, replicas, find):
         async for row in part.rows():
             yield row
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 import pytest
 
 from controller.base.errors import Clue, Code
-from controller.base.model.kms import DisabledKey
+from controller.base.model.kms import DisabledKey, join_versions
 from controller.base.model.validity import format_time
 from controller.base.settings import parse
 from controller.gate.decision.report import Outcome, Report, Verdict
@@ -148,6 +148,20 @@ async def kms_key(world: World) -> Losses:
         "keys The key is disabled": lambda: respond(DisabledKey()),
         "keys A KMS alias": lambda: respond(signing_key("next").public_pem),
         "any The Secret: KMS key": lambda: respond(NO_SUCH_KEY),
+    }
+
+
+async def key_with_all_versions(world: World) -> Losses:
+    await inline_key(world)
+    world.authority = {"keys": [{"kms": f"{IN_KMS}/*"}]}
+
+    def respond(pems: dict[int, str]) -> None:
+        world.stores = kms_documents({f"{IN_KMS}/*": join_versions(pems)})
+
+    respond({1: OLD.public_pem, 2: NEW.public_pem})
+    return {
+        "keys The key is in: one version": lambda: world.revoked.update(keys=[OLD.fingerprint]),
+        "keys Its version": lambda: respond({2: NEW.public_pem}),
     }
 
 
@@ -290,7 +304,7 @@ UNUSABLE_STAMPS: Final = (
 )
 """Nor do these, although their authority is listed."""
 SET_UPS: Final[dict[str, tuple[Callable[[World], Awaitable[Losses]], ...]]] = {
-    "keys": (inline_key, referenced_key, kms_key),
+    "keys": (inline_key, referenced_key, kms_key, key_with_all_versions),
     "keyless": (keyless, *(partial(keyless_without_time, stamp=each) for each in IGNORED_STAMPS)),
     "x509": (
         certificate,

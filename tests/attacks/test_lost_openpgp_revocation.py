@@ -6,9 +6,11 @@ from collections.abc import Iterator
 import pytest
 from pysequoia import Cert, Tsk
 
-from controller.base.errors import Invalid, Refused
+from controller.base.errors import Code, Invalid, Refused
+from controller.gate.decision.report import Verdict
 from controller.tools.demo import payloads
 from tests.support.builders.evidence import IMAGE
+from tests.support.builders.policies import IMAGE_NAME, policy_document, reason_codes, spec, verdict, without
 from tests.support.signers.gpg import GPG, Gpg, gpg_home
 from tests.support.signers.openpgp import claim, keyring_verifier, message_evidence
 
@@ -34,6 +36,25 @@ def test_an_unreadable_revocation_makes_the_key_ring_invalid(gpg: Gpg, form: str
     }
     with pytest.raises(Invalid, match="gpg --armor --export"):
         keyring_verifier(gpg.export(key).encode() + appended[form])
+
+
+@pytest.mark.parametrize("flags", [(), ("--with-fingerprint",)], ids=["in upper case", "with spaces"])
+def test_a_fingerprint_revokes_and_confirms_its_key_as_gpg_prints_it(gpg: Gpg, flags: tuple[str, ...]) -> None:
+    key = gpg.key()
+    printed = "openpgp:" + gpg.run(*flags, "--list-keys", key).decode().splitlines()[1].strip()
+    assert (printed.islower(), "  " in printed) == (False, bool(flags))
+    content = payloads.encode(claim(name=f"{IMAGE_NAME}:latest"))
+    signed = message_evidence(gpg.run("-u", key, "-z", "0", "--sign", given=content, days_ago=1))
+    vendor = {"name": "vendor", "openpgp": {"keyring": {"armored": gpg.export(key)}}}
+    trusting = policy_document(spec(vendor, newSigners="Deny", knownSigners=[{"signer": printed}]))
+    assert verdict(trusting, signed).verdict is Verdict.ALLOW
+    # An invalid policy keeps its revocations.
+    for mistake in ({}, {"misspelled": True}):
+        revoking = policy_document(
+            without(spec(mode="Audit", revoked={"keys": [printed]}, **mistake), "authorities"), "leak"
+        )
+        report = verdict([trusting, revoking], signed)
+        assert (report.verdict, Code.REVOKED in reason_codes(report)) == (Verdict.DENY, True)
 
 
 def test_a_revocation_with_an_unknown_hash_is_not_given_to_another_key(gpg: Gpg) -> None:

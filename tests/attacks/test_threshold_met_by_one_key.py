@@ -5,41 +5,18 @@ from typing import Any
 import pytest
 
 from controller.base.errors import Code
-from controller.base.model.evidence import Evidence
 from controller.base.model.verified import Signer
 from controller.gate.decision.report import Verdict
 from controller.policy.quorum import unify_signers
-from controller.tools.demo import payloads
-from controller.tools.demo.media_types import COSIGN_SIGNATURE, SIMPLE_SIGNING
 from controller.tools.demo.signing_keys import SigningKey
 from controller.verify import certificates
-from tests.support.builders.evidence import IMAGE, attachment, single_evidence
+from tests.support.builders.certified_keys import pki, signature
 from tests.support.builders.policies import policy_document, reason_codes, spec, trust_root, verdict, without
 from tests.support.signers import sigstore
 from tests.support.signers.authorities import ISSUER, SUBJECT
 from tests.support.signers.pki import Issued, intermediate, root
 from tests.support.signers.pki import signer as issued
 from tests.support.signers.sigstore import PrivateSigstore
-
-
-def signature(of: Issued) -> Evidence:
-    """A signature of cosign with `--certificate`: a bare key sees a signature by its key, a PKI sees the certificate."""
-    content = payloads.claim(IMAGE, "registry.example.com/shop/web")
-    hints = {
-        COSIGN_SIGNATURE: payloads.signature(content, SigningKey(of.key)),
-        "dev.sigstore.cosign/certificate": of.pem.decode(),
-        "dev.sigstore.cosign/chain": "".join(each.pem.decode() for each in of.chain[1:]),
-    }
-    return single_evidence(attachment(SIMPLE_SIGNING, content, hints))
-
-
-def pki(name: str, anchor: Issued, **fields: Any) -> dict[str, Any]:
-    stores = {"ca": {"pem": anchor.pem.decode()}}
-    return {
-        "name": name,
-        "x509": {"stores": stores, "identities": ["C=DE, ST=Berlin, O=Acme"], "revocation": "Skip"},
-        **fields,
-    }
 
 
 def bare(name: str, *of: Issued) -> dict[str, Any]:
@@ -78,7 +55,7 @@ def test_one_key_holder_meets_one_role() -> None:
 
 def test_a_signer_with_two_keys_is_the_same_as_the_holder_of_either() -> None:
     found = unify_signers(
-        [Signer("x", "", "1"), Signer("y", "", "2"), Signer("x", "", "2"), Signer("z", "", "3"), Signer("w", "")]
+        [Signer("x", "", "1"), Signer("y", "", "2"), Signer("x", "", "2"), Signer("z", "", "3"), Signer("w", "")], {}
     )
     assert found["x"] == found["y"]
     assert len({found["x"], found["z"], found["w"]}) == 3

@@ -59,7 +59,7 @@ def test_openpgp_and_pem_signatures_of_one_key_are_one_signer() -> None:
     for key in pgp.other_keys:
         plain = Signer(f"key:sha256:{key}", "PEM", key)
         for order in ([pgp, plain, other], [other, plain, pgp]):
-            same = unify_signers(order)
+            same = unify_signers(order, {})
             assert same[pgp.id] == same[plain.id] != same[other.id]
 
 

@@ -1,7 +1,10 @@
 """`hashivault://` with a real Vault: cosign signs with a transit key, and Sigward fetches its public key."""
 
+import asyncio
 import base64
 import json
+import re
+import subprocess
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -10,11 +13,12 @@ from typing import cast
 import pytest
 
 from controller.base.errors import Reason, Undecided
-from controller.base.model.kms import DisabledKey
+from controller.base.model.kms import DisabledKey, split_versions
 from controller.policy.api.signing import VaultKey
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.keys.vault import open_vault
 from controller.verify import keys
+from tests.interop import tools
 from tests.interop.cosign import Cosign, KeyFiles, Storage
 from tests.interop.registry_client import Repository, push_image
 from tests.interop.tools import Product, RunningRegistry
@@ -54,8 +58,21 @@ async def test_a_signature_of_cosign_counts_until_its_version_is_disabled(
     vault.call("transit/keys/release/rotate")
     assert await verify("release") == (1, "WrongKey")
     assert (await verify("release/1"))[0] == 0
+    assert (await verify("release/*"))[0] == 0
     vault.call("transit/keys/release/config", min_decryption_version=2)
     assert await verify("release/1") == (1, "Revoked")
+    assert await verify("release/*") == (1, "WrongKey")
+
+
+async def test_the_signing_guides_command_exports_the_key_of_the_service(vault: RunningVault, tmp_path: Path) -> None:
+    guide = (Path(__file__).parents[2] / "docs/guides/tools/signing-requests.md").read_text(encoding="utf-8")
+    (arguments,) = re.findall(r"^    cosign (public-key .*) > cosign.pub$", guide, re.MULTILINE)
+    vault.call("transit/keys/guide", type="ecdsa-p256")
+    vault.call("transit/keys/guide/rotate")
+    variables = tools.environment(tmp_path, VAULT_ADDR=vault.address, VAULT_TOKEN="root", VAULT_CACERT=str(vault.ca))
+    command = [str(tools.find("cosign3")), *arguments.replace("release", "guide").split()]
+    done = await asyncio.to_thread(subprocess.run, command, env=variables, capture_output=True, check=True)
+    assert done.stdout.decode().strip() == str(await vault.fetch("guide/2")).strip()
 
 
 @pytest.mark.parametrize(("major", "storage"), [(2, Storage.TAG), (3, Storage.BUNDLE)])
@@ -94,6 +111,14 @@ async def test_a_replica_logs_in_and_leaves_no_token(vault: RunningVault, kind: 
     answer = vault.call(f"transit/sign/{kind}", input=base64.b64encode(b"text").decode(), **options)
     signature = base64.b64decode(answer["data"]["signature"].rpartition(":")[2])
     assert keys.parse(pem.encode()).verifies(signature, keys.Message(b"text"))
+
+    # After two rotations and a retirement, Vault itself lists only the versions that it still verifies.
+    for _ in range(2):
+        vault.call(f"transit/keys/{kind}/rotate")
+    assert split_versions(str(await vault.fetch(f"{kind}/*")))[1].strip() == pem.strip()
+    vault.call(f"transit/keys/{kind}/config", min_decryption_version=2)
+    assert list(split_versions(str(await vault.fetch(f"{kind}/*")))) == [3, 2]
+    assert sorted(vault.call(f"transit/keys/{kind}", "GET")["data"]["keys"]) == ["2", "3"]
 
 
 async def test_answers_without_a_key(vault: RunningVault) -> None:

@@ -1,59 +1,23 @@
-"""Keys of Vault and OpenBao, against a fake on loopback that responds as OpenBao does. tests/interop has a real Vault.
-
-https://github.com/openbao/openbao/blob/df6ce2ce/internal/builtin/logical/transit/path_keys.go
-"""
+"""Keys of Vault and OpenBao, against a fake on loopback. tests/interop has a real Vault."""
 
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
-from aiohttp import web
-from aiohttp.test_utils import TestServer
 
 from controller.tools.demo.images import Image
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import policy
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.transit import Transit, serving_transit
 from tests.support.signers.keys import signing_key
-
-VARIABLES = ("VAULT_ADDR", "VAULT_TOKEN", "VAULT_CACERT", "BAO_ADDR", "BAO_TOKEN", "TRANSIT_SECRET_ENGINE_PATH")
-
-
-class Transit:
-    """A transit engine with the key `release`. `key` is its description."""
-
-    def __init__(self) -> None:
-        self.address = ""
-        self.key: dict[str, Any] = {
-            "type": "ecdsa-p256",
-            "supports_signing": True,
-            "derived": False,
-            "soft_deleted": False,
-            "min_decryption_version": 1,
-            "latest_version": 1,
-            "keys": {"1": {"name": "P-256", "public_key": signing_key("release").public_pem}},
-        }
-
-    async def read(self, request: web.Request) -> web.Response:
-        if request.headers.get("X-Vault-Token") != "secret-of-the-user":
-            return web.json_response({"errors": ["permission denied"]}, status=403)
-        return web.json_response({"data": self.key})
 
 
 @pytest.fixture
 async def transit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Transit]:
-    engine, app = Transit(), web.Application()
-    app.router.add_get("/v1/transit/keys/release", engine.read)
-    async with TestServer(app, host="127.0.0.1") as server:
-        engine.address = f"http://127.0.0.1:{server.port}"
-        for name in VARIABLES:
-            monkeypatch.delenv(name, raising=False)
-        monkeypatch.setenv("HOME", str(tmp_path))
-        monkeypatch.setenv("VAULT_ADDR", engine.address)
-        monkeypatch.setenv("VAULT_TOKEN", "secret-of-the-user")
+    async with serving_transit(tmp_path, monkeypatch) as engine:
         yield engine
 
 
@@ -64,7 +28,7 @@ async def verify(image: Image, key: str, *more: str | Path) -> CommandResult:
     return ran
 
 
-@pytest.mark.parametrize("name", ["hashivault://release", "openbao://release", "openbao://release/1"])
+@pytest.mark.parametrize("name", ["hashivault://release", "openbao://release", "openbao://release/1", "openbao://release/*"])
 async def test_a_soft_deleted_key_does_not_count(transit: Transit, signed: Image, name: str) -> None:
     assert (await verify(signed, name)).code == 0
     transit.key["soft_deleted"] = True

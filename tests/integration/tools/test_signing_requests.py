@@ -55,7 +55,8 @@ async def test_the_guides_policy_admits_an_image_after_two_approvals(tmp_path: P
         await release.request()
         release.approve("alice")
         assert await release.unsigned() == "review: approved by alice; missing one of bob, carol\n"
-        assert (await sigward(*verify)).code == 1
+        refused = await sigward(*verify)
+        assert (refused.code, "sigward sign" in refused.out) == (1, True), refused.out
         release.approve("bob", style=Style.BUNDLE)
         status = await release.signed()
         assert (await sigward(*verify)).code == 0
@@ -71,6 +72,26 @@ async def test_the_guides_policy_admits_an_image_after_two_approvals(tmp_path: P
 async def test_the_guides_signer_is_valid(release: Release) -> None:
     release.cluster.spec = example("Signer", release.registry.host)["spec"]
     assert (await release.cluster.signer("release")).spec.key.vault
+
+
+@pytest.mark.parametrize("is_keyless", [False, True], ids=["in approvers", "as the only identity"])
+async def test_the_requester_is_not_named_as_a_missing_approver(release: Release, *, is_keyless: bool) -> None:
+    alice, bob, carol = release.spec["authorities"]
+    if is_keyless:
+        identity = {"issuer": {"exact": "https://login.example.com"}, "subject": {"exact": "alice"}}
+        alice["keyless"] = {"trustRoot": "public-good", "identities": [identity]}
+        del alice["keys"], release.spec["approvers"][0]
+    await release.request("alice")
+    assert await release.unsigned() == "review: no approval yet; missing 2 of bob, carol\n"
+    release.approve("bob")
+    assert await release.unsigned() == "review: approved by bob; missing carol\n"
+
+    # The same holds for the members of a role.
+    alice["role"], bob["role"], carol["role"] = "security", "engineering", "security"
+    release.spec["require"][0]["signature"] |= {"threshold": 1, "perRole": {"security": 1}}
+    await release.request("alice")
+    release.approve("bob")
+    assert "review: approved by bob; missing 1 as security (carol)\n" in await release.unsigned()
 
 
 async def test_roles_and_attestations_are_required(release: Release) -> None:

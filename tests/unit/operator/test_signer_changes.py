@@ -113,3 +113,17 @@ def test_a_clock_that_was_behind_leaves_the_dates_as_they_were(history: Historie
     assert run(history, 10) == run(history, 60) == run(history, -300, built=60) == run(history, 61, built=60) == []
     assert run(history, 62, built=1) == ["web@d1 is 59 days older than its predecessor d60"]
     assert "for 52 days" in run(history, 63, BRANCH)[0]
+
+
+def test_a_key_keeps_its_repositories_under_its_name_for_all_versions(history: Histories) -> None:
+    def sign(day: int, signer_id: str, name: str) -> list[str]:
+        now = START + timedelta(day)
+        image = SeenImage(digest=f"d{day}", date=now, last_seen=now)
+        sighting = Sighting("shop", name, image, (seen_signer(Signer(signer_id, "key"), "", now),))
+        (changes,) = history.add([sighting], now, {"key:sha256:1": "hashivault://release/*"})
+        return [each.reason for each in changes]
+
+    assert not any(sign(0, "key:sha256:1", name) for name in "abcdef")
+    # The sixth additional repository doubles their number.
+    reports = [sign(9, "hashivault://release/*", name) for name in "abcdefuvwxyz"]
+    assert reports == [[]] * 11 + [["SignerSpreading"]]

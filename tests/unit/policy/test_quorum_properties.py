@@ -82,6 +82,6 @@ def test_signers_are_unified_exactly_if_they_share_a_key_or_id(signers: list[Sig
     ]
     while touching := next((pair for pair in combinations(groups, 2) if pair[0] & pair[1]), None):
         groups = [group for group in groups if group not in touching] + [touching[0] | touching[1]]
-    found = unify_signers(signers)
+    found = unify_signers(signers, {})
     for one, other in combinations(sorted(found), 2):
         assert (found[one] == found[other]) == any({one, other} <= group for group in groups)

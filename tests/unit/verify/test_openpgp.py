@@ -287,7 +287,9 @@ class TestPolicy:
         another = policy_document(without(spec(revoked={"keys": [f"openpgp:{'0' * 40}"]}), "authorities"), "revoking")
         assert verdict([trusting, another], piece).verdict is Verdict.ALLOW
 
-    @pytest.mark.parametrize("mark", ["openpgp:" + "A" * 40, "openpgp:" + "0" * 16, "OPENPGP:" + "0" * 40, "0" * 40])
+    @pytest.mark.parametrize(
+        "mark", ["openpgp:" + "G" * 40, "openpgp:" + "AAAA " * 9, "openpgp:" + "0" * 16, "OPENPGP:" + "0" * 40, "0" * 40]
+    )
     def test_revoked_keys_are_named_in_full(self, mark: str) -> None:
         assert refused(spec(revoked={"keys": [mark]})).field == "spec.revoked.keys[0]"
 
