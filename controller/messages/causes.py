@@ -212,7 +212,18 @@ def _cause_of_part(report: Report, policy: PolicyResult, part: _Part, accepting:
     cause = replace(cause, requirements=(part.name,), platforms=(part.platform,) if part.platform else (), result=part)
     if part.outcome is Outcome.PASS:
         return replace(cause, kind=kind_of_pass(root))
-    return _cause_of_failure(cause, accepting) if is_definite else cause
+    return _with_refresh_delay(_cause_of_failure(cause, accepting), accepting) if is_definite else cause
+
+
+def _with_refresh_delay(cause: Cause, accepting: _AcceptingAuthorities) -> Cause:
+    """Add a remark if evidence by an unknown key may be by a version of a rotating key that is not fetched yet."""
+    rotating_keys = {signer.authority: signer.rotating_key for signer in cause.result.demand.signers}
+    for check in cause.result.checks:
+        is_by_unknown_key = check.reason and check.reason.code is Code.WRONG_KEY and not check.names_revoked_key
+        if is_by_unknown_key and check.evidence not in accepting and (name := rotating_keys.get(check.authority)):
+            remark = f"a new version of {name} can take up to kms.refresh to be trusted"
+            return replace(cause, reason=cause.reason.noting(Clue.REMARK, remark))
+    return cause
 
 
 def _cause_of_failure(cause: Cause, accepting: _AcceptingAuthorities) -> Cause:

@@ -12,7 +12,7 @@ from tests.e2e.conftest import require
 from tests.e2e.processes import until
 from tests.e2e.runbook import Day, following, section_of
 from tests.e2e.scenes.policy_files import PolicyFiles
-from tests.e2e.scenes.runbooks import CLEAN, DENIED, LEAK, ROTATION, SBOM, attest, inline, released, write_sbom
+from tests.e2e.scenes.runbooks import CLEAN, DENIED, LEAK, ROTATION, SBOM, attest, fingerprint, inline, released, write_sbom
 from tests.interop.vault import RunningVault, running_vault
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import at
@@ -21,6 +21,7 @@ from tests.support.drivers.signing import Release
 pytestmark = pytest.mark.release
 
 ALL = {"kms": "hashivault://release/*"}
+BOUND: dict[str, Any] = {"role_type": "jwt", "user_claim": "sub", "bound_audiences": ["vault"]}
 REQUIRE = [{"name": "signed", "signature": {"of": ["vendor", "release"], "threshold": 1}}, SBOM]
 
 
@@ -47,6 +48,14 @@ def signed_by_the_service(day: Day, vault: RunningVault, loop: Loop) -> Image:
     return release.image
 
 
+def create_keys(day: Day, vault: RunningVault) -> None:
+    day.must(f"export VAULT_ADDR={vault.address} VAULT_TOKEN=root VAULT_CACERT={vault.ca}")
+    day.values |= {f"--key {name}.key": "--key hashivault://release" for name in ("release", "next")}
+    vault.call("transit/keys/release", type="ecdsa-p256")
+    vault.call("auth/cluster/role/signing", **BOUND, token_policies="keys")
+    day.key("vendor")
+
+
 def history(day: Day) -> set[str]:
     signers = json.loads(day.run("sigward history -n shop -o json").stdout)["signers"]
     return {each["signer"] for each in signers}
@@ -59,12 +68,7 @@ def test_a_key_rotates_twice_and_loses_two_versions(tmp_path: Path, loop: Loop) 
         running_vault(tmp_path / "vault") as vault,
         following(LEAK, tmp_path, loop, imagePaths=[], kms={**vault.settings(), "refresh": "1s"}) as day,
     ):
-        day.must(f"export VAULT_ADDR={vault.address} VAULT_TOKEN=root VAULT_CACERT={vault.ca}")
-        day.values |= {f"--key {name}.key": "--key hashivault://release" for name in ("release", "next")}
-        vault.call("transit/keys/release", type="ecdsa-p256")
-        bound: dict[str, Any] = {"role_type": "jwt", "user_claim": "sub", "bound_audiences": ["vault"]}
-        vault.call("auth/cluster/role/signing", **bound, token_policies="keys")
-        day.key("vendor")
+        create_keys(day, vault)
 
         # Version 1 has signed a running image. The policy then switches to all versions.
         match = {"images": [f"{day.shop.registry.host}/shop/**"]}
@@ -74,19 +78,22 @@ def test_a_key_rotates_twice_and_loses_two_versions(tmp_path: Path, loop: Loop) 
         day.deploy("api", first)
         until(lambda: bool(history(day)), "the hash of version 1 in the history")
         files = PolicyFiles(day)
-        day.edits.append(lambda: files.change("corp", authorities=authorities(day, ALL)))
+        day.edits.append(lambda: files.change("corp", authorities=authorities(day, *trusted[1]["keys"], ALL)))
         day.expect(starting=[first], refused=[first_bad])
         day.follow(section_of(ROTATION, "Automatic rotation"))
         day.check("vault read -field=auto_rotate_period transit/keys/release", "7776000")
+        until(lambda: "release/* is fetched" in day.replica.log.read_text(), "the versions", day.replica.log)
+        files.change("corp", authorities=authorities(day, ALL))
+        files.apply()
         day.expect()
 
         # The first rotation. The signing service uses version 2 at once, while the replica cannot read it yet.
-        vault.call("auth/cluster/role/sigward", **bound, token_policies="default")
+        vault.call("auth/cluster/role/sigward", **BOUND, token_policies="default")
         until(lambda: "was not refreshed" in day.replica.log.read_text(), "a failed refresh", day.replica.log)
         vault.call("transit/keys/release/rotate")
         second, second_bad = signed_by_the_service(day, vault, loop), with_bad_sbom(day, "shop/bad-2")
         day.shop.settles(second, admitted=False, saying="can take up to kms.refresh")
-        vault.call("auth/cluster/role/sigward", **bound, token_policies="keys")
+        vault.call("auth/cluster/role/sigward", **BOUND, token_policies="keys")
         attest(day, second, "release", syft_cyclonedx(CLEAN))
         day.expect(starting=[str(second.pinned)], refused=[second_bad])
         day.deploy("web", str(second.pinned))
@@ -105,8 +112,7 @@ def test_a_key_rotates_twice_and_loses_two_versions(tmp_path: Path, loop: Loop) 
         day.expect(refused=[str(second.pinned)])
         day.edits.append(lambda: None)  # no image of the attacker runs
         day.steps = {number: day.steps[number] for number in (3, 4)}
-        leaked = day.must("openssl pkey -pubin -in release.pub -outform DER | sha256sum")[:12]
-        day.values["5f" * 6] = leaked
+        day.values["5f" * 6] = fingerprint(day, "release")[:12]
         day.step(3)
         write_sbom(day, CLEAN)
         day.step(4, starting=[str(second.pinned)])

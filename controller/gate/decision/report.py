@@ -189,6 +189,7 @@ class DemandedSigner(Struct, frozen=True, gc=False):
     role: str = ""
     trusts: str = ""
     identities: tuple[str, ...] = ()
+    rotating_key: str = ""
 
     def trusts_only(self, part: str) -> bool:
         """Whether the authority is keyless, and the subject of each of its identities contains this text."""

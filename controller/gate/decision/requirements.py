@@ -242,6 +242,7 @@ def required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) 
             each.role,
             each.verifier.description,
             each.identities,
+            each.rotating_key,
         )
         for each in authorities
     )

@@ -85,16 +85,14 @@ def compile_keys(
     first_unavailable = max(unavailable_verifiers, key=lambda each: is_forbidden(each.undecided().reason), default=None)
     if readable_keys:
         keyed = KeyedAuthority(
-            authority.name,
-            readable_keys,
-            root=root,
-            log_required=authority.log_required,
-            limits=context.limits,
-            rotating_key=next((name.uri for name in vault_names([authority]) if name.has_all_versions), ""),
+            authority.name, readable_keys, root=root, log_required=authority.log_required, limits=context.limits
         )
+        rotating_key = next((name.uri for name in vault_names([authority]) if name.has_all_versions), "")
         verifier = keyed if first_unavailable is None else IncompleteAuthority(keyed, first_unavailable)
         # A signature that a key verifies never causes a warning, and the key alone identifies its signer.
-        return CompiledAuthority(verifier, role, may_warn=False, signers_are_keys=True, signer_kind=SignerKind.KEY)
+        return CompiledAuthority(
+            verifier, role, may_warn=False, signers_are_keys=True, signer_kind=SignerKind.KEY, rotating_key=rotating_key
+        )
     if first_unavailable is not None:
         return CompiledAuthority(first_unavailable, role)
     if disabled_uris:

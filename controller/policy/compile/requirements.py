@@ -56,6 +56,7 @@ class CompiledAuthority(Struct, frozen=True):
         signing_profile: The first profile of AWS Signer that it trusts, for advice; empty if it has none.
         is_github_workflow: Whether it trusts an identity of GitHub Actions, for advice.
         identities: The subjects of the keyless identities that it trusts, as the policy writes them, for advice.
+        rotating_key: Its first name with `/*`, such as `hashivault://KEY/*`, for advice; empty if it has none.
         is_requester: Whether it belongs to the requester of a SigningRequest, so that no message asks for its signature.
     """
 
@@ -69,6 +70,7 @@ class CompiledAuthority(Struct, frozen=True):
     signing_profile: str = ""
     is_github_workflow: bool = False
     identities: tuple[str, ...] = ()
+    rotating_key: str = ""
     is_requester: bool = False
 
 

@@ -79,7 +79,6 @@ class KeyedAuthority:
         "_listed_fingerprints",
         "_log_required",
         "_root",
-        "_rotating_key",
         "description",
         "fingerprint",
         "name",
@@ -93,7 +92,6 @@ class KeyedAuthority:
         root: TrustedRoot | None = None,
         log_required: bool = False,
         limits: Limits | None = None,
-        rotating_key: str = "",
     ) -> None:
         """Trust any of `keys`.
 
@@ -103,7 +101,6 @@ class KeyedAuthority:
             root: The trusted logs and timestamp authorities. Without it, no log entry is accepted and no time is proven.
             log_required: Whether a log of `root` must contain the signature, and its time must be proven.
             limits: Bounds for the evidence.
-            rotating_key: A name such as `hashivault://KEY/*` whose versions are among `keys`, for refusals.
 
         Raises:
             Invalid: `InvalidPolicy` if there are no keys.
@@ -126,7 +123,6 @@ class KeyedAuthority:
             on_demand.load(proofs)
         self._log_required = log_required
         self._limits = limits or Limits()
-        self._rotating_key = rotating_key
         self.name = name
         self.description = _list_keys([str(trusted_key) for trusted_key in self._keys])
         self._listed_fingerprints = _list_keys([trusted_key.key.fingerprint for trusted_key in self._keys])
@@ -320,8 +316,6 @@ class KeyedAuthority:
         error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
         if logged := _logged_key(evidence):
             error.noting(DecidingClue.LOGGED_KEY, logged)
-        if self._rotating_key and not evidence.material.certificate:
-            error.noting(Clue.REMARK, f"a new version of {self._rotating_key} can take up to kms.refresh to be trusted")
         return error.noting(Clue.SHORT_PHRASE, phrase)
 
     def _find_signer_of_halves(self, evidence: Evidence, message: Message) -> NamedKey | None:

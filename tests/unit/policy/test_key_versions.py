@@ -8,6 +8,7 @@ import pytest
 from controller.base.errors import Code, Invalid
 from controller.base.model.kms import KmsKeyName, join_versions
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.gate.decision.report import Verdict
 from controller.messages import denial, warnings
 from controller.operator.status.calculate import State, status_of
@@ -118,6 +119,19 @@ def test_the_refusal_of_an_unknown_version_names_the_delay(evidence: Any) -> Non
     assert (reason_codes(refused), DELAY in denial.message([refused])) == ({Code.WRONG_KEY}, True)
     assert "kms.refresh" not in denial.message([verdict(trusting(key("version 1")), evidence)])
     assert verdict([trusting(ALL), *vault_listing(1, 2)], evidence).verdict is Verdict.ALLOW
+
+
+@pytest.mark.parametrize("threshold", [1, 2])
+def test_the_delay_is_named_beside_another_authority_but_not_for_its_signature(threshold: int) -> None:
+    def refusal(threshold: int, *evidence: Any) -> str:
+        require = [{"name": "signed", "signature": {"of": ["vendor", "release"], "threshold": threshold}}]
+        written = policy_document(spec(authority_for("vendor"), {"name": "release", "keys": [ALL]}, require=require))
+        return denial.message([verdict([written, *vault_listing(1)], *evidence)])
+
+    by_vendor = signature(signing_key("vendor"))
+    of_vendor = [replace(by_vendor, origin=replace(by_vendor.origin, place="other"))] * (threshold - 1)
+    assert DELAY in refusal(threshold, *of_vendor, signature(version(2)))
+    assert "kms.refresh" not in refusal(threshold, *of_vendor)
 
 
 @pytest.mark.parametrize("effect", ["Warn", "Deny"])
