@@ -18,7 +18,7 @@ from tests.support.builders.policies import config_map, policy_document, reason_
 
 ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
 IN_CONFIG_MAP = {"configMapKeyRef": {"namespace": "sec", "name": "keys", "key": "second"}}
-SECOND = {
+SECOND: dict[str, dict[str, Any]] = {
     "number": {"kms": "hashivault://release/2"},
     "other scheme": {"kms": "openbao://release/2"},
     "pem": {"pem": version(2).public_pem},

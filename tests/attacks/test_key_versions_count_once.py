@@ -25,7 +25,7 @@ from tests.support.signers.pki import root, signer
 
 ALL = {"kms": ALL_VERSIONS}
 FIRST, SECOND = {"pem": version(1).public_pem}, {"pem": version(2).public_pem}
-FORMS = {
+FORMS: dict[str, dict[str, Any]] = {
     "all versions": ALL,
     "other scheme": {"kms": "openbao://release/*"},
     "number": {"kms": "hashivault://release/1"},

@@ -11,11 +11,14 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.builders.key_versions import ALL_VERSIONS, version
-from tests.support.drivers.cluster import CTP, running_pod
+from tests.support.drivers.cluster import CTP, QUICK, operating, put_installation, running_pod
 from tests.support.drivers.commandline import CommandResult, sigward
-from tests.support.drivers.gates import policy
+from tests.support.drivers.gates import local, policy
+from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.feeds import FEEDS, advisory_feed, naming, push_feed
+from tests.support.scenes.pruning import Scanned, scan_policy, timed_authority
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.servers.transit import Transit, serving_transit
 
 ALL = {"kms": ALL_VERSIONS}
@@ -113,3 +116,30 @@ async def test_the_workloads_and_feeds_of_one_version_are_found(
         ran = await sigward("verify", "--running", "--without-key", version(number).fingerprint, *flags)
         found = [image["object"]["name"] for image in ran.document["images"]]
         assert (ran.code, found, ran.document["discardedFeeds"]) == (1, workloads, feeds)
+
+
+@pytest.mark.usefixtures("transit")
+async def test_prune_keeps_a_scan_of_each_version(tmp_path: Path) -> None:
+    async with FaultyRegistry() as registry:
+        scene = Scanned(registry, policies=[scan_policy(authorities=[{**timed_authority("scanner"), "keys": [ALL]}])])
+        for days_ago, number in ((4, 2), (3, 2), (2, 3), (1, 3)):
+            scene.scan(days_ago, key=version(number))
+        assert ((await scene.prune(tmp_path, "--delete")).code, len(scene.listed())) == (0, 2)
+
+
+@pytest.mark.slow
+async def test_status_finds_a_revoked_version_among_many(
+    transit: Transit, api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path
+) -> None:
+    transit.rotate(*map(version, range(4, 71)))
+    put_installation(api)
+    revoked = {"keys": [version(2).fingerprint, "ab" * 32, "openpgp:" + " ".join(["ABCD"] * 10)]}
+    api.put(CTP, policy(authorities=[{"name": "release", "keys": [ALL]}], revoked=revoked))
+    async with operating(api, tmp_path, local(registry.host, limits=QUICK)):
+        await until(lambda: version(2).fingerprint in json.dumps(api.all(CTP)[0].get("status")))
+    found = (await sigward("status", "--kubeconfig", api.kubeconfig(tmp_path), "-o", "json")).document["revokedKeys"]
+    assert {key["fingerprint"]: (len(key["listedBy"]), len(key["notCompared"])) for key in found} == {
+        f"sha256:{version(2).fingerprint}": (1, 0),
+        f"sha256:{'ab' * 32}": (0, 1),  # the status has only some of the versions
+        f"openpgp:{'abcd' * 10}": (0, 0),
+    }
