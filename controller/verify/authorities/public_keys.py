@@ -9,8 +9,9 @@ The `fingerprint` of an authority is a hash of everything that it trusts. Result
 import base64
 import binascii
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
@@ -96,7 +97,7 @@ class KeyedAuthority:
 
         Args:
             name: The authority's name in its policy.
-            keys: At least one.
+            keys: At least one, in the order in which they are tried.
             root: The trusted logs and timestamp authorities. Without it, no log entry is accepted and no time is proven.
             log_required: Whether a log of `root` must contain the signature, and its time must be proven.
             limits: Bounds for the evidence.
@@ -141,7 +142,11 @@ class KeyedAuthority:
         """Return the trusted keys and certificates."""
         return tuple(
             TrustedKey(
-                each.key.spki_sha256, each.window.end, frozenset({f"key:sha256:{each.key.spki_sha256}"}), each.window.start
+                each.key.spki_sha256,
+                each.window.end,
+                frozenset({f"key:sha256:{each.key.spki_sha256}"}),
+                each.window.start,
+                work=each.key.cost * len(each.key.schemes),
             )
             for each in self._keys
         )
@@ -242,9 +247,9 @@ class KeyedAuthority:
         signers: dict[NamedKey, bytes] = {}
         for signature, hint in _signatures_and_hints(evidence):
             hinted_key = self._by_hint.get(hint)
-            keys_to_try = self._keys
+            keys_to_try: Iterable[NamedKey] = self._keys
             if hinted_key:
-                keys_to_try = (hinted_key, *(trusted_key for trusted_key in self._keys if trusted_key is not hinted_key))
+                keys_to_try = chain([hinted_key], (other for other in self._keys if other is not hinted_key))
             for trusted_key in keys_to_try:
                 if trusted_key not in signers and trusted_key.key.verifies(signature, message):
                     signers[trusted_key] = signature
