@@ -462,3 +462,7 @@
   test: tests/attacks/test_statement_for_one_architecture.py::test_arm_without_a_variant_is_v7
 - reason: verify --running listed no deadline if all workloads were idle. The exit status is 0 instead of 2.
   test: tests/integration/cli/test_running.py::test_a_deadline_is_listed_if_nothing_runs
+- reason: An OpenPGP fingerprint was rejected as gpg prints it. The new pattern accepts everything that the old one did.
+  differences: |
+    resources: ClusterTrustPolicy v1alpha1 spec.revoked.keys[]: pattern: released "^(([sS][hH][aA]256:)?[0-9a-f]{64}|openpgp:([0-9a-f]{40}|[0-9a-f]{64}))$", present "^(([sS][hH][aA]256:)?[0-9a-f]{64}|openpgp:(( {0,2}[0-9A-Fa-f]{4}){10}|( {0,2}[0-9A-Fa-f]{4}){16}))$"
+    resources: TrustPolicy v1alpha1 spec.revoked.keys[]: pattern: released "^(([sS][hH][aA]256:)?[0-9a-f]{64}|openpgp:([0-9a-f]{40}|[0-9a-f]{64}))$", present "^(([sS][hH][aA]256:)?[0-9a-f]{64}|openpgp:(( {0,2}[0-9A-Fa-f]{4}){10}|( {0,2}[0-9A-Fa-f]{4}){16}))$"

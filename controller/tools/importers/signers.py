@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import NameOID
 
 from controller.base.errors import Invalid
-from controller.base.model.kms import KMS_PREFIXES, KmsKeyName
+from controller.base.model.kms import KMS_PREFIXES, KmsKeyName, rotating_key_name
 from controller.base.parsing import text_files
 from controller.tools.importers.output import policy_problem, resource
 from controller.tools.importers.scopes import across_segments, glob_regex
@@ -88,8 +88,15 @@ def first_key(run: Translation, node: Node, text: str) -> list[Json]:
     return [first]
 
 
+def reject_all_versions(node: Node, uri: str) -> None:
+    """Raise for `hashivault://KEY/*`. Other tools cannot load such a key, so its import would admit more than they do."""
+    if rotating_key_name(uri):
+        raise UntranslatableError(node, "only Sigward understands /* in the name of a key", "name the key without /*")
+
+
 def kms_key(run: Translation, node: Node, uri: str) -> Json:
     """Return a reference to a key in a KMS."""
+    reject_all_versions(node, uri)
     try:
         KmsKeyName.parse(uri)
     except Invalid as error:

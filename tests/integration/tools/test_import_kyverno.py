@@ -345,6 +345,11 @@ async def test_a_condition_reads_the_labels_of_the_pod(migration: Migration, kin
         assert await migration.admits("-f", file) == (tier == "lab")
 
 
+async def test_a_name_with_all_versions_is_not_imported(migration: Migration) -> None:
+    attestors = [{"entries": [{"keys": {"kms": "hashivault://release/*", **_NO_LOG}}]}]
+    assert "release/*" not in (await migration.load(_classic(attestors=attestors), status=1)).out
+
+
 async def test_fields_for_the_kms_and_pinning(migration: Migration) -> None:
     attestors = [{"entries": [{"keys": {"kms": "hashivault://release", **_NO_LOG}}]}]
     policy = _classic(attestors=attestors, mutateDigest=False, verifyDigest=False)

@@ -27,6 +27,7 @@ def kms_key(run: Translation, draft: Draft, node: Node, text: str) -> list[Json]
         raise UntranslatableError(
             node, "a key in a KMS needs a constant name and a ClusterTrustPolicy", signers.EXPORT_KEY_ADVICE
         )
+    signers.reject_all_versions(node, text.strip())
     run.note(node, "Sigward fetches this key with its own identity", "let it read the key ('Keys in a KMS' in the manual)")
     return [{"kms": text.strip()}]
 
