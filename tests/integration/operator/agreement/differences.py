@@ -31,20 +31,20 @@ class Case(NamedTuple):
 
 
 ACCEPTED: Final[dict[str, Callable[[Case], bool]]] = {
-    "Whatever runs and fails stays listed": lambda case: (
+    "A running image that fails is listed even if new Pods would not get it": lambda case: (
         case.predicted == "refused" and (case.situation.startswith("unsigned") or case.situation.endswith("running"))
     ),
-    "nothing tells whether Sigward or the author added the digest": lambda case: (
+    "but not if the author wrote it, and Sigward cannot tell which": lambda case: (
         case.predicted == "maybe"
         and case.is_observed
         and "tag moved" in case.situation
         and case.situation.startswith("good")
     ),
-    "the injected image may have been upgraded since": lambda case: (
+    "the injector may have been upgraded since": lambda case: (
         case.predicted == "maybe" and "sidecar" in case.situation and case.form in RESTING
     ),
-    "nothing replaces a Pod without a controller": lambda case: case.predicted == "maybe" and case.form == "bare",
-    "Commands and a new leader know injected containers only from running Pods": lambda case: (
+    "no controller that would replace it": lambda case: case.predicted == "maybe" and case.form == "bare",
+    "learn of injected containers only from running Pods": lambda case: (
         case.predicted == "admitted" and "sidecar" in case.situation and case.predictor != "status" and case.has_no_pod
     ),
     "`verify -f` sees no injected containers": lambda case: (
