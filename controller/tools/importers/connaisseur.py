@@ -81,7 +81,7 @@ def _add_drafts(run: Translation, config: Node) -> None:
             if rival is rule or not _may_overlap(pattern, rival["pattern"].text()):
                 continue
             if _wins(rival["pattern"].text(), pattern):
-                draft.excluded += scope_of[rival].certain
+                draft.excluded += scopes.exemptions(run, [scope_of[rival]])
             elif not _wins(pattern, rival["pattern"].text()):
                 # Neither rule wins for every image, so neither excludes the other.
                 problem = f"an image that also matches the rule in line {rival.line} must pass both"
@@ -120,7 +120,7 @@ def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
     naming = replace(_NAMING, long_hub=host.endswith(".docker.io"))
     anchored = scopes.glob_scope(run, node, glob, naming)
     anywhere = scopes.glob_scope(run, node, f"**{host.lower()}/{path}", naming)
-    return scopes.ImportedScope(anchored.possible + anywhere.possible, anchored.certain)
+    return scopes.ImportedScope(anchored.possible + anywhere.possible, anchored.certain, anchored.if_exempted)
 
 
 def _may_overlap(pattern: str, rival: str) -> bool:

@@ -56,7 +56,7 @@ def _add_drafts(run: Translation, rules: Mapping[str, Node]) -> None:
     scope_of = {name: read_scope(run, node, name) for name, node in rules.items()}
     for name, node in rules.items():
         images = scopes.possible_images([scope_of[name]])
-        excluded = scopes.certain_images(scope for inner_name, scope in scope_of.items() if contains(name, inner_name))
+        excluded = scopes.exemptions(run, (scope for inner_name, scope in scope_of.items() if contains(name, inner_name)))
         draft = run.add(Draft(node, f"containers-{name or 'default'}", images, excluded))
         for requirement in node.required():
             with run.attempt(requirement, draft):  # an `UntranslatableError` blocks the draft

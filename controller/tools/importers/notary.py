@@ -66,7 +66,7 @@ def add_scoped_draft(
         raise node.invalid("the scope * alone, and in one statement only")
     # If a scope has no exact pattern in Sigward, the draft matches every image that is possibly in the scope. It excludes
     # only the images that are certainly in another scope. So no image escapes the check.
-    excluded = scopes.certain_images(other_scopes) if is_global else []
+    excluded = scopes.exemptions(run, other_scopes) if is_global else []
     images = scopes.possible_images(node_scopes)
     # Files of several teams may use the same name for a statement. `origin` tells such drafts apart by tool and images.
     kind = "notation" if node["signatureVerification"] else "cosign"  # only notation's statements have this field

@@ -37,7 +37,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 ]
                 # A scope's translation may be inexact. To be safe, exclude only the images that are certainly in a scope,
                 # and match all images that are possibly in it.
-                exclusions = tuple(scopes.certain_images(more_specific))
+                exclusions = tuple(scopes.exemptions(run, more_specific))
                 by_exclusions.setdefault(exclusions, []).extend(images_of[scope].possible)
                 if namespace and any(_covers(other.text(), scope.text()) for other in cluster_scopes):
                     problem = "OpenShift ignores this scope, because a ClusterImagePolicy covers it; Sigward applies both"

@@ -71,7 +71,7 @@ def _add_drafts(run: Translation, executor: Node, name: str, executors: Mapping[
             executor,
             name,
             scopes.possible_images([_images(scope)]),  # the images that the draft matches
-            scopes.certain_images(more_specific),  # the images that it excludes
+            scopes.exemptions(run, more_specific),  # the images that it excludes
             origin=("Executor", scope),
         )
         run.add(draft)

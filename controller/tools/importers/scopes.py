@@ -4,9 +4,11 @@ The original tools match the whole name, with tag and digest. Sigward's patterns
 may be inexact. An `ImportedScope` therefore has two sets of images, which both err on the safe side.
 For `example.com/web:v1*`:
 
-    certain   `web:v1`. A rule that exempts images from checks applies only to this set.
     possible  `web:v1`, and also `web:v1@sha256:...`, because Sigward's mutating webhook may have added the digest.
               A rule that requires signatures applies to this set.
+    certain   The names that match both before and after this *pinning*. A rule that exempts images from checks applies only
+              to this set. It is empty if the tool ignores a tag beside a digest: otherwise a Deployment would be exempt,
+              and its Pods would not.
 
 In the globs of this module, `**` is any text, `*` any text without `/`, and `?` one character.
 
@@ -26,7 +28,7 @@ from controller.base.errors import Invalid
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import registry_name
 from controller.tools.importers.source import Node
-from controller.tools.importers.translation import EVERY_IMAGE, Draft, ImageSet, Translation
+from controller.tools.importers.translation import EVERY_IMAGE, Draft, ImageSet, Note, NoteLevel, Translation
 
 HUB: Final = "index.docker.io"
 HAS_DIGEST: Final = "image.name.contains('@')"
@@ -64,10 +66,14 @@ class Naming(Struct, frozen=True):
 
 
 class ImportedScope(Struct, frozen=True):
-    """The images of a pattern. Requirements apply to `possible` matches, and exemptions only to `certain` matches."""
+    """The images of a pattern. Requirements apply to `possible` matches, and exemptions only to `certain` matches.
+
+    `if_exempted` has the notes that the user needs only if the pattern serves as an exemption.
+    """
 
     possible: tuple[ImageSet, ...]
     certain: tuple[ImageSet, ...]
+    if_exempted: tuple[Note, ...] = ()
 
     @classmethod
     def exactly(cls, *patterns: str) -> "ImportedScope":
@@ -84,8 +90,15 @@ def possible_images(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
 
 
 def certain_images(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
-    """Return the images for a policy's exclusions."""
+    """Return the images that the patterns certainly match. A policy's exclusions need `exemptions`."""
     return [images for scope in scopes for images in scope.certain]
+
+
+def exemptions(run: Translation, scopes: Iterable[ImportedScope]) -> list[ImageSet]:
+    """Return the images for a policy's exclusions, and report what is left out of them."""
+    scopes = list(scopes)
+    run.notes += [note for scope in scopes for note in scope.if_exempted]
+    return certain_images(scopes)
 
 
 def reject_others(run: Translation, node: Node, tool: str, scopes: Iterable[ImportedScope]) -> Draft:
@@ -93,7 +106,7 @@ def reject_others(run: Translation, node: Node, tool: str, scopes: Iterable[Impo
 
     If a scope covers every image, there is nothing to refuse. The draft is then returned, but not added.
     """
-    draft = Draft(node, f"{tool.lower()}-unmatched", [EVERY_IMAGE], certain_images(scopes), is_for_unmatched=True)
+    draft = Draft(node, f"{tool.lower()}-unmatched", [EVERY_IMAGE], exemptions(run, scopes), is_for_unmatched=True)
     draft.reject(f"No rule that was imported from {tool} matches this image.")
     if EVERY_IMAGE not in draft.excluded:
         problem = f"{tool} refuses images that no rule matches, and so does the policy {draft.name}"
@@ -170,7 +183,7 @@ def glob_scope(run: Translation, node: Node, glob: str, naming: Naming) -> Impor
     if naming.short_library and is_one_segment and re2.fullmatch(glob_regex(host), "docker.io"):
         globs.append(f"docker.io/library/{path}")
     translated = [_canonical_scope(run, node, spelling, naming) for spelling in globs]
-    return ImportedScope(tuple(possible_images(translated)), tuple(certain_images(translated)))
+    return ImportedScope(tuple(possible_images(translated)), tuple(certain_images(translated)), translated[0].if_exempted)
 
 
 def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) -> ImportedScope:
@@ -194,21 +207,40 @@ def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) ->
     # The result depends on the tag or the spelling, which only CEL can test.
     possible_condition, certain_condition = _conditions(glob, naming)
     if patterns and ends_in_any_tag:
-        problem = "a pattern that ends in :* also checks images that are named by a digest, and does not exempt them"
+        problem = "a pattern that ends in :* also checks images that are named by a digest"
         run.stricter(node, problem, "sign these images, too")
     else:
         advice = "prefer patterns for whole repositories"
         problem = "the pattern depends on an image's tag or spelling"
-        run.stricter(node, f"{problem}, so it exempts only names that certainly match", advice)
+        run.stricter(
+            node, f"{problem}, so it exempts only names that certainly match" if certain_condition else problem, advice
+        )
         if not patterns and _MAY_MATCH_TAG.search(glob.rpartition("/")[2]):
             problem = "as in the original, a Pod avoids this pattern if it names the digest with another tag, or with none"
             run.note(node, problem, advice)
-    if patterns:  # `possible` is then the whole repositories, so only `certain` needs CEL
-        return ImportedScope(possible=(ImageSet(patterns),), certain=(ImageSet(patterns, certain_condition),))
-    wider_patterns = _patterns_by_prefix(glob)
-    return ImportedScope(
-        possible=(ImageSet(wider_patterns, possible_condition),), certain=(ImageSet(wider_patterns, certain_condition),)
-    )
+    # With exact patterns, `possible` is the whole repositories, and needs no CEL.
+    possible = ImageSet(patterns) if patterns else ImageSet(_patterns_by_prefix(glob), possible_condition)
+    certain = (ImageSet(possible.patterns, certain_condition),) if certain_condition else ()
+    return ImportedScope((possible,), certain, (_left_out_note(node, glob, naming, is_all=not certain),))
+
+
+def _left_out_note(node: Node, glob: str, naming: Naming, *, is_all: bool) -> Note:
+    """Say which names a pattern does not exempt although the original does, and what to write instead."""
+    advice = "put the repository into match.excludeImages, or write a TrustException"
+    if "@" in glob:
+        problem = "an exemption for a digest applies to a pinned Pod, but not to its Deployment if that names only the tag"
+        advice = "write the digest into the workload"
+    elif is_all:
+        problem = "this exemption is left out, because it would end when Sigward adds the digest to a Pod's image name"
+    elif naming.keeps_tag or naming.as_written:
+        problem = (
+            "the exemption is left out for names that stop matching when Sigward pins them, such as those without a tag"
+        )
+    else:
+        problem = (
+            "the exemption is left out for tags, because it would end when Sigward adds the digest to a Pod's image name"
+        )
+    return Note(node, NoteLevel.STRICTER, problem, advice)
 
 
 def _repository_patterns(glob: str, naming: Naming) -> tuple[str, ...]:
@@ -251,10 +283,11 @@ def _patterns_by_prefix(glob: str) -> tuple[str, ...]:
 
 
 def _conditions(glob: str, naming: Naming) -> tuple[str, str]:
-    """Return CEL for the images that may match, and for the images that certainly match.
+    """Return CEL for the images that may match, and for the images that certainly match (empty if there are none).
 
     The two differ for `web:v1@sha256:...` and the glob `web:v1`. Sigward's mutating webhook may have added the digest, so
     the image must still be checked. But a user can write any digest after an exempt tag, so the image must not be exempted.
+    Then neither is `web:v1`, because a Deployment must get the verdict of its Pods.
     """
     # These are CEL expressions. `names` rebuilds the names that the other tool compares with the glob.
     repository = "image.repository"
@@ -267,12 +300,28 @@ def _conditions(glob: str, naming: Naming) -> tuple[str, str]:
     if naming.as_written:
         names.append("image.name")
     possible_names = [*names, f"{repository} + ':' + image.tag"]
+    _, has_tag, tag = glob.rpartition("/")[2].partition(":")
+    if has_tag and re2.fullmatch(glob_regex(tag), "latest"):  # `web` means `web:latest`, but is pinned as `web@DIGEST`
+        possible_names.append(f"{repository} + (image.tag == '' ? ':latest' : ':' + image.tag)")
     # A glob such as `bitnami/*` matches only a short name. The same image must not escape it under its full name.
     if naming.as_written and not literal_registry(glob) and (short := repository_spelled_like(glob)) != "image.repository":
         possible_names += [short, f"{short} + ':' + image.tag", f"{short} + image.name.find('{TAG_AND_DIGEST}')"]
-    certain = f"[{', '.join(names)}].exists(n, {cel_matches('n', glob)})"
+    certain_names = names if "@" in glob else _names_that_pinning_keeps_matching(glob, repository, naming)
+    certain = f"[{', '.join(certain_names)}].exists(n, {cel_matches('n', glob)})" if certain_names else ""
     possible = f"[{', '.join(possible_names)}].exists(n, {cel_matches('n', glob)})"
-    if naming.resolves and "@" in glob:  # any tag of the repository may resolve to this digest
+    # Any tag of the repository may resolve to this digest, or is pinned to a name that a glob for all digests matches.
+    if (naming.resolves and "@" in glob) or re.search(r"@(sha256:)?\*+$", glob):
         repository_glob = glob.partition("@")[0]
         possible += f" || !{HAS_DIGEST} && {cel_matches(f'({repository})', repository_glob)}"
     return possible, certain
+
+
+def _names_that_pinning_keeps_matching(glob: str, repository: str, naming: Naming) -> list[str]:
+    """Return CEL for the names whose match with a glob for tags or repositories also holds after pinning."""
+    if not glob.endswith("*"):  # only a final wildcard takes in the digest
+        return []
+    if naming.keeps_tag:  # the tag as written: `image.tag` is `latest` for `web`, and empty for `web@DIGEST`
+        names = [f"{repository} + image.name.find('{TAG_AND_DIGEST}')"]
+    else:  # the digest replaces the tag, so the repository alone must match
+        names = [] if "/" in glob and ":" in glob.rpartition("/")[2] else [repository]
+    return [*names, "image.name"] if naming.as_written else names

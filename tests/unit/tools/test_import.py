@@ -96,10 +96,13 @@ def test_the_table_of_verdicts_is_up_to_date(snapshots: Snapshots) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("glob", [*_GLOBS, *(f"a.example/{glob}" for glob in _GLOBS_OF_HOST)])
-def test_a_glob_checks_at_least_and_skips_exactly_its_images(world: Signers, glob: str) -> None:
+def test_a_glob_checks_at_least_and_skips_exactly_what_pinning_leaves_exempt(world: Signers, glob: str) -> None:
     original = {name for name in _NAMES if fnmatchcase(name, glob)}
     assert _matched(_import(world, _kyverno([glob], [])), _NAMES) >= original
-    assert _matched(_import(world, _kyverno(["*"], [glob])), _NAMES) == set(_NAMES) - original
+    # A name is skipped if it also matches as Kyverno reads it after pinning: with the digest, and without the tag.
+    pinned = {name: name if "@" in name else f"{name.rpartition(':')[0]}@sha256:{'a' * 64}" for name in original}
+    skipped = {name for name in original if fnmatchcase(pinned[name], glob)}
+    assert _matched(_import(world, _kyverno(["*"], [glob])), _NAMES) == set(_NAMES) - skipped
 
 
 @pytest.mark.parametrize("glob", ["docker.io/busybox*", "docker.io/busybox:*", "*.io/busybox:1"])

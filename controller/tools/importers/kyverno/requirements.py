@@ -137,6 +137,12 @@ class Requirements:
         if widened != term:
             problem = "a condition on the image's name applies if it holds for any spelling, before or after pinning"
             self._run.stricter(node, problem, "prefer startsWith('REGISTRY/PATH'), or the parts of image(NAME)")
+        if values.exempts_by_end_of_name(term):
+            problem = (
+                "an exemption or choice of signers by the end of a name is left out, because pinning adds a digest there"
+            )
+            advice = "test image(NAME).tag() or image(NAME).repository() in the original, or write a TrustException"
+            self._run.stricter(node, problem, advice)
         if values.reads_digest(term):
             problem = "a Pod that Sigward pins has a digest when this condition is evaluated"
             self._run.laxer(node, problem, "check that no rule relies on the absence of a digest")

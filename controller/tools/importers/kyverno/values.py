@@ -54,9 +54,14 @@ _HUB_PREFIX: Final = "(image.registry == 'docker.io' && !image.name.contains('do
 """CEL for `docker.io/` if the name leaves this registry out, as `nginx` does; otherwise for the empty text."""
 _UNPINNED: Final = "image.name.find('^[^@]*')"
 """CEL for the name without its digest."""
+_PINNED: Final = f"image.name + ({scopes.HAS_DIGEST} ? '' : '@sha256:{'f' * 64}')"
+"""CEL for the name after pinning, with a made-up digest if it has none yet."""
+_WRITTEN_TAG: Final = f"({_UNPINNED}.matches(':[^/]*$') ? image.tag : '')"
+"""CEL for the tag after pinning. `image.tag` is `latest` for `web`, but empty for `web@DIGEST`."""
 _DEFAULT_TAG: Final = f"({_UNPINNED}.matches(':[^/]*$') ? '' : ':latest')"
 """CEL for `:latest` if the name has no tag; otherwise for the empty text."""
-_NAME_TESTS: Final = frozenset({"startsWith", "endsWith", "contains", "matches", "_==_", "_!=_", "@in"})
+_END_TESTS: Final = frozenset({"endsWith", "_==_", "@in"})
+_NAME_TESTS: Final = _END_TESTS | {"startsWith", "contains", "matches", "_!=_"}
 _NAME_PARTS: Final = {
     "registry": "(image.registry == 'docker.io' ? 'index.docker.io' : image.registry)",
     "repository": "image.repository.substring(size(image.registry) + 1)",
@@ -126,7 +131,7 @@ def for_every_spelling(condition: Term) -> Term:
     Otherwise a pinned image would escape `endsWith(':prod')`. `nginx` would escape `startsWith('docker.io/')`, which holds
     in Kyverno for the pinned name. And `EXAMPLE.com:443/web:1` would escape `== 'example.com/web:1'`.
     """
-    condition = _with_default_tag(condition)
+    condition = _with_parts_after_pinning(condition)
     # The variable of the new `exists`, printed as `name`. Parsed variables have a number after `#`, so none is equal to it.
     variable = Term("bound", "name#")
 
@@ -139,7 +144,8 @@ def for_every_spelling(condition: Term) -> Term:
     # Nothing was replaced, so the condition does not depend on the spelling.
     if body == condition:
         return condition
-    spellings = ["image.name", f"{_HUB_PREFIX} + image.name"]
+    # A Deployment also gets the policies of its pinned Pods.
+    spellings = ["image.name", f"{_HUB_PREFIX} + image.name", _PINNED]
     # Also try the name without its digest, as it was before pinning. A condition about the digest is an exception:
     # `!name.contains('@')` would hold for this spelling of every image.
     if not any(re.search("@|sha256", text) for text in _texts_in(condition)):
@@ -206,22 +212,42 @@ def may_fail(condition: Term) -> bool:
 
 def reads_digest(condition: Term) -> bool:
     """Whether a condition asks for the digest in an image's name, which pinning adds."""
+    if IMAGE in walk(condition) and any(re.search("@|sha256", text) for text in _texts_in(condition)):
+        return True
     return any(term.kind == "call" and term.value in {"digest", "containsDigest"} for term in walk(condition))
 
 
-def _with_default_tag(condition: Term) -> Term:
-    """Let a condition on `tag()` also hold if it holds for `latest` and the image has no tag.
+def exempts_by_end_of_name(condition: Term, *, is_negated: bool = False) -> bool:
+    """Whether a condition is false for names with a certain end, such as a tag. No pinned name has that end."""
+    match condition:
+        case Term("call", "!_", (inner,)):
+            return exempts_by_end_of_name(inner, is_negated=not is_negated)
+        case Term("call", "_?_:_", (test, _, _)) if exempts_by_end_of_name(test, is_negated=not is_negated):
+            return True
+        case Term("call", operator, parts) if operator in _NAME_TESTS and {IMAGE, call("lowerAscii", IMAGE)} & set(parts):
+            is_anchored = operator == "matches" and any("$" in text for text in _texts_in(condition))
+            return not is_negated if operator == "_!=_" else is_negated and (is_anchored or operator in _END_TESTS)
+        case _:
+            return any(exempts_by_end_of_name(part, is_negated=is_negated) for part in condition.parts)
 
-    Sigward pins `nginx` as `nginx@DIGEST`. That name has no tag, so `tag() == 'latest'` would be false after pinning.
+
+def _with_parts_after_pinning(condition: Term) -> Term:
+    """Let a condition on the parts of `image(NAME)` hold both before and after pinning, if it holds at either time.
+
+    Sigward pins `nginx` as `nginx@DIGEST`. That name has no tag, so `tag() == 'latest'` would be false after pinning, and
+    `tag() != 'latest'` only before.
     """
 
-    def default_tag(term: Term) -> Term | None:
-        if (term.kind, term.value) == ("call", "tag") and any(map(_is_parsed_name, term.parts)):
-            return sigward_cel("(image.tag == '' ? 'latest' : image.tag)")
-        return None
+    def with_parts(**parts: str) -> Term:
+        def replace_part(term: Term) -> Term | None:
+            is_part = term.kind == "call" and term.value in parts and any(map(_is_parsed_name, term.parts))
+            return sigward_cel(parts[str(term.value)]) if is_part else None
 
-    with_latest = rewrite(condition, default_tag)
-    return condition if with_latest == condition else call("_||_", condition, with_latest)
+        return rewrite(condition, replace_part)
+
+    before = with_parts(tag="(image.tag == '' ? 'latest' : image.tag)")
+    after = with_parts(tag=_WRITTEN_TAG, containsDigest="true", digest=f"({_PINNED}).find('sha[0-9]+:[0-9a-f]{{64,}}$')")
+    return condition if after == condition else call("_||_", after, before)
 
 
 def _is_parsed_name(term: Term) -> bool:

@@ -165,7 +165,7 @@ def _translate_rule(run: Translation, document: Node, rule: Node, names: tuple[s
         images = scopes.possible_images(image_scopes(run, globs, _NAMING))
         draft = Draft(check, "-".join(names), images, origin=origin, joined_names=names)
         draft.images += scopes.possible_images(_docker_hub_scopes(run, globs))
-        draft.excluded = scopes.certain_images(_scope(run, glob, _NAMING) for glob in check["skipImageReferences"])
+        draft.excluded = scopes.exemptions(run, (_scope(run, glob, _NAMING) for glob in check["skipImageReferences"]))
         if document["kind"].text() == "Policy":
             draft.namespace = document["metadata"]["namespace"].required().text()
         _add_requirements(run, draft, check, rule["context"])
