@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
+from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.evaluation import ci_output
 from controller.cli.inputs import options
@@ -17,8 +18,10 @@ from controller.inspection.inputs.settings_file import load
 from controller.json_models import output_models
 from controller.output import exit_codes, junit
 from controller.output.annotations import Annotation, Level
+from controller.output.notes import note
 from controller.output.tree import Branch, Field, Mark, draw
 from controller.policy import lint
+from controller.policy.api.files import Document
 from controller.policy.compile.roots import UNKNOWN_ROOT
 from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, LintSeverity, duplicates
 
@@ -28,7 +31,7 @@ _EXAMPLES: Final = """\
   sigward lint policy.yaml exception.yaml --config sigward.yaml --within 90d -o json
 
 exit status: 0 no error was found, 1 an error was found (with --strict, also a warning), 2 wrong usage or input, or a policy
-             is invalid
+             is invalid, 3 a policy file was skipped
 """
 _NEVER_FAILING: Final = frozenset({"exception-expired", "duplicate-name"})
 """An exception expires without a change of the files, and then admits nothing. Copies may be for different clusters."""
@@ -81,7 +84,12 @@ def run(arguments: argparse.Namespace) -> int:
         if name not in RULES:
             problem = f"there is no such rule{did_you_mean(name, RULES)}"
             raise Invalid(Code.INVALID_USAGE, problem, field="--ignore", expected=", ".join(RULES), found=name)
-    findings = _lint_folders(arguments)
+    settings = load(arguments.config)
+    documents_by_folder = policy_folders.read_sets(arguments.policy, settings.limits)
+    findings = _lint_folders(documents_by_folder, settings, arguments)
+    unread = policy_folders.skipped_files(arguments.policy, documents_by_folder, settings.limits)
+    for file in unread:
+        note(f"{file.path} was not checked, because {file.why}: {file.remedy or 'name it as an argument, or remove it'}")
 
     failing_severities = {LintSeverity.ERROR, LintSeverity.WARNING} if arguments.strict else {LintSeverity.ERROR}
     failing = [
@@ -93,8 +101,11 @@ def run(arguments: argparse.Namespace) -> int:
         code = exit_codes.USAGE
     elif failing:
         code = exit_codes.REFUSED
+    elif unread:
+        code = exit_codes.UNDECIDED
     if arguments.junit:
         failures = [_junit_failure(finding) for finding in failing]
+        failures += [junit.JunitCase(str(each.path), "not checked", junit.UNDECIDED, each.why) for each in unread]
         # Without a failure, write one passing case: CI systems fail a job whose report has no test.
         junit.write(arguments.junit, "lint", failures or [junit.JunitCase(group="lint", name="policies")])
     if arguments.output in options.CI_FORMATS:
@@ -117,15 +128,15 @@ def run(arguments: argparse.Namespace) -> int:
     return code
 
 
-def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
+def _lint_folders(
+    documents_by_folder: Sequence[Sequence[Document]], settings: Settings, arguments: argparse.Namespace
+) -> list[LintFinding]:
     """Return the findings in all directories, except for the ignored rules.
 
     Directories may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or
     key in a different directory: `SharedObjects` supplies these documents. Only names are compared across all of them.
     """
-    settings = load(arguments.config)
     limits, remap = settings.limits, settings.copies_with_one_name
-    documents_by_folder = policy_folders.read_sets(arguments.policy, limits)
     shared_objects = policy_folders.SharedObjects(documents_by_folder)
     findings = []
     for documents in documents_by_folder:

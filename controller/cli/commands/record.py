@@ -11,6 +11,7 @@ import json
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,15 +19,18 @@ from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
 from controller.cli.inputs import options
-from controller.gate.decision.report import Report
 from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.memory import runnable
 from controller.inspection.evaluation import session, workloads
+from controller.inspection.evaluation.undated_exceptions import with_creation_time
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies, as_error
+from controller.inspection.evaluation.workloads import Workloads
 from controller.inspection.inputs.compilation import fetch_feeds
 from controller.inspection.inputs.docker_logins import command_credentials
-from controller.inspection.inputs.files import read_policies
+from controller.inspection.inputs.files import new_namespaces, read_policies
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.test import new_file
+from controller.inspection.test.new_file import Observation
 from controller.output import exit_codes
 from controller.output.notes import note
 from controller.output.tree import write
@@ -60,7 +64,7 @@ With --policy, the images are also evaluated, so that the record has the data th
 revocation status of certificates, public keys in a KMS, and the advisory feeds that the policies name.
 
 exit status: 0 recorded, 1 an image does not exist or is invalid, 2 wrong usage or input,
-             3 a registry did not respond, and nothing was written
+             3 a registry did not respond or a matching policy file is skipped, and nothing was written
 """
 
 
@@ -112,8 +116,13 @@ def run(arguments: argparse.Namespace) -> int:
     check_empty(folder)
     if arguments.test:
         new_file.check(arguments.test, arguments.policy)
-    images = _images(arguments, settings)
+    given = workloads.read_files(arguments.filename, arguments.namespace, settings) if arguments.filename else Workloads(())
+    images = list(dict.fromkeys([*arguments.image, *(subject.image for subject in given.subjects)]))
+    if not images:
+        raise Invalid(Code.INVALID_USAGE, "no image is given", expected="IMAGE or -f")
     documents = read_policies(arguments.policy, settings.limits) if arguments.policy else []
+    namespaces = new_namespaces(given.namespaces, documents)
+    documents = [*with_creation_time(documents, datetime.now(UTC)), *namespaces]
     command_roots = CommandRoots(settings)
 
     def compile_with(feed_files: Sequence[Document]) -> Snapshot:
@@ -122,7 +131,7 @@ def run(arguments: argparse.Namespace) -> int:
     policies = compile_with(()) if arguments.policy else None
 
     with waiting_notice("the registries"):
-        recorder, reports = asyncio.run(_record(images, arguments, settings, policies, compile_with))
+        recorder, tests = asyncio.run(_record(images, given, arguments, settings, policies, compile_with))
     # A record with an unanswered request would be incomplete. A definite response, such as "not found", is recorded.
     if recorder.unanswered:
         source = f"{len(recorder.unanswered)} lookups"
@@ -135,31 +144,21 @@ def run(arguments: argparse.Namespace) -> int:
     record = recorder.write(folder, images, time.time(), trusted_roots)
     write(_summary(record, folder))
     if arguments.test:
-        new_file.write(arguments.test, reports, folder, arguments.policy, arguments.config)
+        new_file.write(arguments.test, tests, folder, arguments.policy, arguments.config, workloads.labels_of(namespaces))
         write(f"wrote {arguments.test}: check its verdicts, and run it with `sigward test`")
     return exit_codes.PASS
 
 
-def _images(arguments: argparse.Namespace, settings: Settings) -> list[str]:
-    """Return the images of the command line and of `-f`, without duplicates."""
-    images = list(arguments.image)
-    if arguments.filename:
-        for workload in workloads.read_files(arguments.filename, arguments.namespace, settings).items:
-            images += [subject.image for subject in workload.subjects]
-    if not images:
-        raise Invalid(Code.INVALID_USAGE, "no image is given", expected="IMAGE or -f")
-    return list(dict.fromkeys(images))
-
-
 async def _record(
     images: Sequence[str],
+    given: Workloads,
     arguments: argparse.Namespace,
     settings: Settings,
     policies: Snapshot | None,
     compile_with: Callable[[Sequence[Document]], Snapshot],
-) -> tuple[Recorder, Sequence[Report]]:
-    """Return the recorder, and the reports if there are policies. `compile_with` compiles them with the files of feeds."""
-    reports: Sequence[Report] = ()
+) -> tuple[Recorder, Sequence[Observation]]:
+    """Return the recorder, and the verdicts if there are policies. `compile_with` compiles them with the files of feeds."""
+    tests: Sequence[Observation] = ()
     # Only a registry that the user has typed, or that a policy names, may have a private address.
     named_registries = session.registries_of(arguments.image) | (policies.named_registries if policies else frozenset())
     async with RegistryTransport(settings, private_allowed=lambda registry: registry in named_registries) as transport:
@@ -171,10 +170,10 @@ async def _record(
                 if policies:
                     if feed_files := await _record_feeds(recorder, policies, settings):
                         policies = compile_with(feed_files)
-                    reports = await _evaluate(recorder, images, arguments, settings, policies)
+                    tests = await _evaluate(recorder, images, given, arguments, settings, policies)
         except TimeoutError:
             raise Undecided(Code.DEADLINE, "the images were not recorded in time") from None
-        return recorder, reports
+        return recorder, tests
 
 
 async def record_evidence(recorder: Recorder, reference: Reference, settings: Settings) -> None:
@@ -221,19 +220,37 @@ async def _record_feeds(recorder: Recorder, policies: Snapshot, settings: Settin
 
 
 async def _evaluate(
-    recorder: Recorder, images: Sequence[str], arguments: argparse.Namespace, settings: Settings, policies: Snapshot
-) -> Sequence[Report]:
-    """Evaluate the images through the recorder, so that it stores the lookups of the policies. Print the verdicts."""
+    recorder: Recorder,
+    images: Sequence[str],
+    given: Workloads,
+    arguments: argparse.Namespace,
+    settings: Settings,
+    policies: Snapshot,
+) -> Sequence[Observation]:
+    """Judge the images and manifests through the recorder, so that it stores their lookups. Print the verdicts.
+
+    Raises:
+        Undecided: A skipped policy file may change a verdict.
+    """
+    named = session.subjects_of(images, arguments.namespace)
+    objects = given.parsed.workloads if given.parsed else ()
+    subjects = [*named, *(subject for each in objects for subject in each.subjects)]
     gate = Gate(settings, statuses=StatusRecorder(recorder, StatusClient(settings)))
     try:
-        subjects = session.subjects_of(images, arguments.namespace)
-        deadline = asyncio.get_running_loop().time() + arguments.timeout
-        reports = await gate.evaluate(subjects, policies, recorder, deadline)
-        for report in reports:
-            note(f"{report.container_image.image}: {report.verdict.value}")
-        return reports
+        reports = await session.Session(gate, recorder, arguments.timeout, settings, time.time).predict(subjects, policies)
     finally:
         await gate.close()
+    if doubt := UnreadPolicies(arguments.policy, policies, settings).doubt_about(subjects, reports):
+        raise as_error(doubt)
+    files = [each.file.rpartition(":")[0] for each in objects for _ in each.subjects]  # without the line
+    tests = new_file.observations(
+        reports[: len(named)], list(zip(files, reports[len(named) :], strict=True)), arguments.namespace
+    )
+    for test in tests:
+        for report in test.reports:
+            where = f" in {test.manifest}" if test.manifest else ""
+            note(f"{report.container_image.image}{where}: {report.verdict.value}")
+    return tests
 
 
 def _record_kms_keys(recorder: Recorder, command_roots: CommandRoots) -> None:

@@ -82,7 +82,7 @@ def run(arguments: argparse.Namespace) -> int:
     certificate = _certificate_files(arguments, settings)
 
     log_to(sys.stderr)
-    if arguments.policies and (unread := find_unread([arguments.policies])):
+    if arguments.policies and (unread := find_unread([arguments.policies], settings.limits)):
         logging.getLogger("sigward").warning(describe_unread(unread))
     serve_options = ServeOptions(
         policies=arguments.policies,

@@ -86,7 +86,7 @@ class MatchedPolicies(Struct, frozen=True):
         pinning_ids = [str(other.id) for other in self.all if other.would_pin and not other.keep_tag_reason]
         if pinning_ids:
             return f"unsafeKeepTag has no effect, because policy {min(pinning_ids)} pins this image"
-        return f"Pods are not pinned, so a moved tag may run unverified (unsafeKeepTag: {policy.keep_tag_reason})"
+        return kept_tag_note(policy.keep_tag_reason)
 
     @property
     def key(self) -> Hashable:
@@ -101,6 +101,11 @@ class MatchedPolicies(Struct, frozen=True):
         uncertain = tuple((policy.id, reason) for policy, reason in self.uncertain)
         exceptions = tuple(exception.name for exception in self.exceptions + self.expired_exceptions)
         return evaluated, failed, uncertain, exceptions, len(self.exceptions), self.labels, self.is_covered
+
+
+def kept_tag_note(reason: str) -> str:
+    """Describe the effect of `unsafeKeepTag` with this reason."""
+    return f"Pods are not pinned, so a moved tag may run unverified (unsafeKeepTag: {reason})"
 
 
 class _LabelIndex:

@@ -49,6 +49,17 @@ class Pinning:
                 return True
         return False
 
+    def would_change_match_if_enforced(self, image: str, candidates: Candidates) -> bool:
+        """Whether a policy in mode Audit reads the pinned name, and the image is pinned once all policies enforce."""
+        possible = [
+            each
+            for each in candidates.possible_in(self._workload.namespace, self._snapshot)
+            if self._selector.may_select(each)
+        ]
+        if not any(not each.would_pin and each.scope.conditions and reads_pinned_name(each) for each in possible):
+            return False
+        return any(self._policy_needs_digest(each, image, candidates) for each in possible if not each.only_revokes_signers)
+
     def _may_match_only_when_pinned(self, image: str, candidates: Candidates) -> bool:
         """Whether no cluster policy matches the tag, but a policy in mode Audit may match the pinned name.
 

@@ -22,6 +22,7 @@ _HEADER_WORDS: Final = 3
 
 def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> SignedArtifact:
     """Read the object that `tag` names, or `commit` if `tag` is empty. `timeout` is in seconds."""
+    is_short_tag = bool(tag) and not tag.startswith("refs/tags/")
     tag = tag.removeprefix("refs/tags/")
     # `REV^{commit}` is git's syntax for the commit that a revision leads to.
     revision = f"refs/tags/{tag}" if tag else f"{commit}^{{commit}}"
@@ -33,6 +34,8 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     header = _cat_file(path, "--batch-check", revision, timeout).split()
     if len(header) != _HEADER_WORDS:
         raise Refused(Code.NOT_FOUND, f"the repository has no {'tag' if tag else 'commit'} {tag or commit}")
+    if is_short_tag:  # only the short name makes git warn about a branch of the same name
+        _cat_file(path, "--batch-check", tag, timeout)
     object_id, kind, size = header
     # A lightweight tag points directly at a commit. It has no object of its own that could hold a signature.
     if tag and kind != b"tag":
@@ -72,7 +75,7 @@ def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
         raise Invalid(Code.INVALID_FILE, f"the repository {path} cannot be read", found=found)
     # A tag and a branch may have the same name. We would then verify the tag, but `git checkout` would use the branch.
     if b" is ambiguous" in process.stderr:
-        expected = "a full hash, or a full name such as refs/heads/main"
+        expected = "a full hash, or a full name such as refs/tags/v1 or refs/heads/main"
         raise Refused(Code.AMBIGUOUS, "several references or objects have this name", expected=expected)
     return process.stdout
 

@@ -20,7 +20,7 @@ from controller.inspection.batch.trust import read_key
 from controller.inspection.batch.verifier import FileVerifier
 from controller.inspection.evaluation import session
 from controller.inspection.evaluation.session import Session
-from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies, advice_for_one_path
 from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
@@ -44,7 +44,7 @@ class BatchRunner:
         self._roots = CommandRoots(settings)
         # A snapshot is a set of compiled policies. The gate caches results by its number, so the numbers must differ.
         self._snapshot_numbers = itertools.count(1)
-        self._snapshots_by_path: dict[str, Snapshot] = {}
+        self._policies_by_path: dict[str, tuple[Snapshot, UnreadPolicies]] = {}
         self._roots_by_path: dict[str, flag_policy.Root] = {}
         # The registries that the user has named in an entry or a policy. These may have private addresses.
         self._named_registries: set[str] = set()
@@ -100,11 +100,13 @@ class BatchRunner:
 
     async def _verify_image(self, entry: Container, gate_session: Session) -> output_models.Artifact:
         subjects = session.subjects_of([entry.image], self._namespace)
-        snapshot = self._compile_policy_files(entry.policy) if entry.policy else self._compile_signer_policy(entry)
+        snapshot, unread = (
+            self._compile_policy_files(entry.policy) if entry.policy else (self._compile_signer_policy(entry), None)
+        )
         session.print_skipped_policies(subjects, snapshot, self._settings)
-        (report,) = await gate_session.evaluate(subjects, snapshot)
-        if entry.policy:
-            report = SubfolderPolicies([self._folder / entry.policy], snapshot, self._settings).added_to(report, subjects[0])
+        (report,) = await gate_session.predict(subjects, snapshot)
+        if unread:
+            report = unread.added_to(report, subjects[0])
         reason = refusal_causes(report)[0].reason if report.verdict is Verdict.DENY else None
         return output_models.Artifact(
             index=entry.position,
@@ -116,14 +118,15 @@ class BatchRunner:
             image=json.image(report),
         )
 
-    def _compile_policy_files(self, path: str) -> Snapshot:
-        """Return the policies in a file or directory."""
-        if path not in self._snapshots_by_path:
+    def _compile_policy_files(self, path: str) -> tuple[Snapshot, UnreadPolicies]:
+        """Return the policies in a file or directory, and those that are skipped there."""
+        if path not in self._policies_by_path:
             snapshot = session.compile_files([self._folder / path], self._roots, number=next(self._snapshot_numbers))
-            self._snapshots_by_path[path] = snapshot
+            unread = UnreadPolicies([self._folder / path], snapshot, self._settings, advice_for_one_path)
+            self._policies_by_path[path] = snapshot, unread
             # `verify_all` has passed this set to the session, so the session sees the added registries at once.
             self._named_registries.update(snapshot.named_registries)
-        return self._snapshots_by_path[path]
+        return self._policies_by_path[path]
 
     def _compile_signer_policy(self, entry: Container) -> Snapshot:
         """Return a policy that requires a signature by the entry's key or identity."""

@@ -8,12 +8,14 @@ with a single authority and the requirement "signed by it".
 from collections.abc import Sequence
 from pathlib import Path
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.parsing import text_files
+from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.inspection.batch.entry import File
 from controller.inspection.evaluation import session
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies, advice_for_one_path
 from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.files import read_file, read_root_documents
 from controller.inspection.inputs.trusted_roots import CommandRoots
@@ -50,11 +52,13 @@ def read_key(folder: Path, path_or_pem: str) -> flag_policy.FlagKey:
 class TrustFiles:
     """Reads trusted signers from the files in a directory, and caches the compiled policies."""
 
-    def __init__(self, folder: Path, trusted_roots: CommandRoots) -> None:
+    def __init__(self, folder: Path, trusted_roots: CommandRoots, settings: Settings) -> None:
         self._folder = folder
+        self._settings = settings
         self._roots = trusted_roots
         self._limits = trusted_roots.limits
         self._compiled: dict[File, list[CompiledPolicy]] = {}
+        self._doubts_by_path: dict[str, Reason | None] = {}
 
     def policies(self, entry: File) -> Sequence[CompiledPolicy]:
         """Return the policies that the artifact must pass.
@@ -68,6 +72,10 @@ class TrustFiles:
             self._compiled[trust_fields] = self._compile(trust_fields)
         return self._compiled[trust_fields]
 
+    def doubt_about(self, entry: File) -> Reason | None:
+        """Return why the entry must not pass, if a policy in its directory is skipped. Call `policies` first."""
+        return self._doubts_by_path.get(entry.policy)
+
     def _compile(self, entry: File) -> list[CompiledPolicy]:
         """Return the policies for the entry's signers. The keys of an npm registry add a policy that must pass, too."""
         policies: list[CompiledPolicy] = []
@@ -75,7 +83,11 @@ class TrustFiles:
         if entry.registry_keys:
             policies.append(_policy_trusting([self._npm_registry_authority(entry)]))
         if entry.policy:
-            policies += session.compile_files([self._folder / entry.policy], self._roots).policies
+            paths = [self._folder / entry.policy]
+            snapshot = session.compile_files(paths, self._roots)
+            unread = UnreadPolicies(paths, snapshot, self._settings, advice_for_one_path)
+            self._doubts_by_path[entry.policy] = unread.doubt_about_files()
+            policies += snapshot.policies
         elif entry.identity:
             policies.append(_policy_trusting(self._keyless_authorities(entry), predicate_types))
         elif entry.public_key:

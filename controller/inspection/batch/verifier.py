@@ -27,6 +27,7 @@ from controller.inspection.batch.entry import File
 from controller.inspection.batch.file_signature import WHOLE_FILE_BYTES, read_limited
 from controller.inspection.batch.package_index import PackageIndex
 from controller.inspection.batch.trust import TrustFiles, read_key
+from controller.inspection.evaluation.unread_scopes import as_error
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.tools.artifacts import authenticode, checksums, detached, openpgp, packages
 from controller.tools.artifacts.evaluation import Passed, evaluate
@@ -42,7 +43,7 @@ class FileVerifier:
         self._settings = settings
         self._limits = settings.limits
         self._timeout = timeout
-        self._trust = TrustFiles(folder, roots)
+        self._trust = TrustFiles(folder, roots, settings)
         self._revocation_statuses = CertificateStatuses(settings, time.time)
 
     async def aclose(self) -> None:
@@ -74,9 +75,12 @@ class FileVerifier:
                 raise Refused(Code.WRONG_FORMAT, "allowed_signers trusts only SSH signatures", expected="ssh-keygen -Y sign")
         # The second opinion is an additional verification of keyless evidence by sigstore-python.
         needs_second_opinion = self._settings.second_opinion is SecondOpinion.REQUIRE
-        return await evaluate(
+        passed = await evaluate(
             signed, policies, time.time(), self._revocation_statuses.fetch, needs_second_opinion=needs_second_opinion
         )
+        if doubt := self._trust.doubt_about(entry):
+            raise as_error(doubt)
+        return passed
 
     def _is_bare_signature(self, entry: File) -> bool:
         """Whether the entry is one bare signature (raw or base64) with its key.

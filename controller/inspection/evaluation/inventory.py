@@ -19,8 +19,8 @@ from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.cluster.connection import LiveCluster
 from controller.inspection.evaluation import session
 from controller.inspection.evaluation.pinning_risks import pinning_risks
-from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
 from controller.inspection.evaluation.undated_exceptions import with_creation_time
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies
 from controller.inspection.evaluation.workloads import Workloads, labels_of, read_files, with_images
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.files import STANDARD_INPUT, read_policies
@@ -102,7 +102,7 @@ class Inventory(Struct, frozen=True):
         policies: The policies.
         settings: The settings.
         left_out: Everything that was not read, of the workloads, the policies and the settings.
-        subfolders: The policies that are not read because they are in subdirectories of `--policy`.
+        unread: The policies that are skipped in the directories of `--policy`.
         cluster: None if files supply workloads and policies.
         enforcement: Where the policies are enforced; None if they come from files.
         has_settings: Whether the settings come from a file or an installation, and not from defaults.
@@ -116,7 +116,7 @@ class Inventory(Struct, frozen=True):
     policies: Snapshot
     settings: Settings
     left_out: tuple[LeftOut, ...]
-    subfolders: SubfolderPolicies
+    unread: UnreadPolicies
     cluster: output_models.Cluster | None = None
     enforcement: "Enforcement | None" = None
     has_settings: bool = False
@@ -281,14 +281,14 @@ def _inventory(
         settings = settings.model_copy(update={"unmatched_images": Unmatched.ALLOW})
     if sources.files:
         _note_unused_labels(workloads.namespaces, policies)
-    subfolders = SubfolderPolicies(sources.policy_files, policies, settings)
-    omissions = [*workloads.left_out, *subfolders.left_out(workloads.subjects)]
+    unread = UnreadPolicies(sources.policy_files, policies, settings)
+    omissions = [*workloads.left_out, *unread.left_out(workloads.subjects)]
     if predicts_cluster:
         omissions += left_out.invalid_exceptions(policies)
     if purpose in {Purpose.RUNNING, Purpose.REPORT}:
         omissions += pinning_risks(workloads.items, policies, settings)
     has_settings = has_installed or environment.has_settings_file
-    return Inventory(workloads, policies, settings, left_out.in_order(omissions), subfolders, has_settings=has_settings)
+    return Inventory(workloads, policies, settings, left_out.in_order(omissions), unread, has_settings=has_settings)
 
 
 def _note_unused_labels(namespaces: Sequence[Document], policies: Snapshot) -> None:

@@ -1,12 +1,12 @@
 """Evaluate images for a command, with the same policies, registry client and gate as the webhook.
 
 The gate is the component that fetches the evidence of images and evaluates it. A command first compiles its policies into
-a `Snapshot` (`compile_flags` or `compile_files`). Then it calls `open_session`, and `evaluate` with the images (subjects).
+a `Snapshot` (`compile_flags` or `compile_files`). Then it calls `open_session`, and `predict` with the images (subjects).
 """
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -47,15 +47,16 @@ _CACHED_VERDICTS: Final = 2000
 
 
 class Session(Struct, frozen=True):
-    """A gate and a registry client. `time_limit` (seconds) limits a call of `evaluate`."""
+    """A gate and a registry client. `time_limit` (seconds) limits a call of `evaluate`. `clock` is the gate's."""
 
     gate: Gate
     source: Source
     time_limit: float
     settings: Settings
+    clock: Callable[[], float]
 
     async def evaluate(self, subjects: Sequence[Subject], snapshot: Snapshot) -> tuple[Report, ...]:
-        """Return the reports in the order of the subjects."""
+        """Return the reports on a single request, in the order of the subjects. A verdict for a user needs `predict`."""
         deadline = asyncio.get_running_loop().time() + self.time_limit
         reports = await self.gate.evaluate(subjects, snapshot, self.source, deadline)
         pairs = zip(reports, subjects, strict=True)
@@ -65,7 +66,7 @@ class Session(Struct, frozen=True):
         """Return the judge of new Pods."""
         deadline = asyncio.get_running_loop().time() + self.time_limit
         pin = partial(self.gate.pin, snapshot=snapshot, source=self.source, deadline=deadline)
-        return Predictor(self.gate, snapshot, self.settings, time.time(), partial(self.evaluate, snapshot=snapshot), pin)
+        return Predictor(self.gate, snapshot, self.settings, self.clock(), partial(self.evaluate, snapshot=snapshot), pin)
 
     async def predict(
         self, subjects: Sequence[Subject], snapshot: Snapshot, *, assumes_pinned: bool = False
@@ -96,7 +97,7 @@ async def open_session(settings: Settings, time_limit: float, named_registries: 
     gate = Gate(settings, time.time, explains=True, forecasts=True)
     async with RegistryTransport(settings, private_allowed=named_registries.__contains__) as transport:
         try:
-            yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit, settings)
+            yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit, settings, time.time)
         finally:
             await gate.close()
 

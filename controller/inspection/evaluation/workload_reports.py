@@ -1,11 +1,12 @@
 """Evaluate workloads as the operator does, for `--running` and `report`. Each image (subject) gets a report."""
 
 import asyncio
+import math
 import time
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Sequence
 from functools import partial
 from itertools import compress, islice
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from controller.base.concurrency.cache import gather
 from controller.base.errors import Code, Reason
@@ -27,6 +28,9 @@ from controller.policy.compile.compiled import Snapshot
 
 if TYPE_CHECKING:
     from controller.gate.decision.report import Report
+    from controller.kube.running_pods import Pod
+
+T = TypeVar("T")
 
 _WITHOUT_DENIAL: Final = frozenset({"StatefulSet", "DaemonSet", "Job"})
 """These kinds quote no denial in their status."""
@@ -41,18 +45,19 @@ async def evaluate_workloads(
     workloads: Sequence[OwnedWorkload], inventory: Inventory, time_limit: float, parallel: int
 ) -> list[impact.EvaluatedWorkload]:
     """Return the reports by workload. `time_limit` (seconds) applies to each workload."""
-    policies, subfolders, settings = inventory.policies, inventory.subfolders, inventory.settings
+    policies, unread, settings = inventory.policies, inventory.unread, inventory.settings
     digests = DigestResolver(settings, time.time, _ignore_cache_metric)
     async with session.open_session(session.for_one_pass(settings), time_limit, policies.named_registries) as gate_session:
 
         async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
             reports, outlook = await _evaluate_pods(workload, policies, gate_session, digests)
             reports = list(await mention_attached_sboms(reports, gate_session, settings))
-            reports = [subfolders.added_to(*pair) for pair in zip(reports, workload.subjects, strict=True)]
+            reports = [unread.added_to(*pair) for pair in zip(reports, workload.subjects, strict=True)]
             workload_object = output_models.Object(
                 file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
             )
             present, upcoming = _present_and_upcoming(workload, reports, outlook.failing)
+            present = _with_deadlines_of_next_pod(present, outlook)
             renamed = _renamed_images(workload, reports)
             different = tuple(report for report in upcoming if _is_another_image(report, present))
             outlook.running = outlook.overlooked()  # saves memory
@@ -121,8 +126,8 @@ async def _evaluate_pods(
 
     predictor = gate_session.predictor(policies)
     has_template = any(pod.is_template and pod.subjects and not pod.is_partitioned for pod in workload.pods)
-    results = await gather(
-        evaluate_pod(pod, predictor, observes=has_outlook(pod, has_template=has_template)) for pod in workload.pods
+    results = await _with_warm_cache(
+        workload.pods, lambda pod: evaluate_pod(pod, predictor, observes=has_outlook(pod, has_template=has_template))
     )
     deadline = asyncio.get_running_loop().time() + gate_session.time_limit
     caller = Caller(gate_session.source, workload.namespace, deadline)
@@ -138,6 +143,18 @@ async def _evaluate_pods(
         else:
             outlook.running += of_pod
     return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected, outlook
+
+
+async def _with_warm_cache(pods: Sequence["Pod"], evaluate: Callable[["Pod"], Awaitable[T]]) -> list[T]:
+    """Return a result per Pod. The first Pod with each set of images goes ahead, so that the rest find cached reports."""
+    first_by_images: dict[Hashable, int] = {}
+    for position, pod in enumerate(pods):
+        first_by_images.setdefault((pod.is_template, *(each.image for each in pod.subjects)), position)
+    results: dict[int, T] = {}
+    for positions in (first_by_images.values(), range(len(pods))):
+        missing = [position for position in positions if position not in results]
+        results.update(zip(missing, await gather(evaluate(pods[position]) for position in missing), strict=True))
+    return [results[position] for position in range(len(pods))]
 
 
 def _renamed_images(workload: OwnedWorkload, reports: Sequence["Report"]) -> tuple[RenamedImage, ...]:
@@ -178,6 +195,23 @@ def _present_and_upcoming(
         report for report in (*compress(reports, is_template), *failing_observed) if _result_key(report) not in known_results
     ]
     return of_pods, _distinct_reports(of_templates)
+
+
+def _with_deadlines_of_next_pod(present: Sequence["Report"], outlook: Outlook) -> tuple["Report", ...]:
+    """Give a report the earlier deadline of the same image in the next Pod, for which it stands.
+
+    The two can differ: an exception for a digest covers the running image, but no Pod that keeps its tag.
+    """
+    with_deadline = [each for each in outlook.certain + outlook.possible if each.forecast.deadline]
+    earliest = {_result_key(each): each for each in sorted(with_deadline, key=_refused_from, reverse=True)}
+    return tuple(
+        replace(report, forecast=min(report, earliest.get(_result_key(report), report), key=_refused_from).forecast)
+        for report in present
+    )
+
+
+def _refused_from(report: "Report") -> float:
+    return report.forecast.deadline.at if report.forecast.deadline else math.inf
 
 
 def _is_another_image(of_template: "Report", of_pods: Sequence["Report"]) -> bool:

@@ -94,8 +94,8 @@ def file_errors(
 def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = POLICY_KINDS) -> list[Document]:
     """Read all objects in files, directories, pipes and standard input (`-`).
 
-    At least one object must have a kind in `kinds`. Subdirectories are not read, and a warning names the policy files in
-    them.
+    At least one object must have a kind in `kinds`. Subdirectories are not read, and a warning names the skipped policy
+    files. A command must also ask `UnreadPolicies` before it passes.
 
     A caller that reads the subdirectories itself passes an empty `kinds`. Then an object of any kind suffices, and there is
     no warning.
@@ -121,8 +121,8 @@ def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = 
             raise Invalid(Code.INVALID_POLICY, "found no object to check", expected=expected, found=found)
         expected += " (directories below them are not read)"
         raise Invalid(Code.INVALID_POLICY, "found no policy", expected=expected, found=found)
-    if kinds and (unread := find_unread([path for path, _ in documents_by_path])):
-        note(f"warning: {describe_unread(unread)}; add --policy for each directory, or move the files")
+    if kinds and (unread := find_unread([path for path, _ in documents_by_path], limits)):
+        note(f"warning: {describe_unread(unread)}")
     return documents
 
 

@@ -65,6 +65,18 @@ def check(kustomization: Document, folder: Path, files: AbstractSet[Path]) -> No
         raise Invalid(Code.INVALID_MANIFEST, f"{problem}; check its result: {command}", field=location)
 
 
+def sources(kustomization: object) -> list[str]:
+    """Return the files, directories and URLs that a Kustomization lists as its resources."""
+    fields = _lower_case_fields(kustomization)
+    return [entry for name in sorted(_SOURCE_FIELDS) for entry in _as_list(fields.get(name)) if isinstance(entry, str)]
+
+
+def field_that_changes_policies(kustomization: object) -> str:
+    """Return a field of a Kustomization that may change or generate policies, such as `patches`; empty if it has none."""
+    harmless = _HARMLESS_FIELDS | _SELECTOR_FIELDS | _SOURCE_FIELDS | {"images"}
+    return next((name for name, value in _lower_case_fields(kustomization).items() if value and name not in harmless), "")
+
+
 def build_command(folder: Path) -> str:
     """Return the command that checks the images which the Kustomization in `folder` deploys."""
     return f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"

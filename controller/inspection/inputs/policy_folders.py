@@ -13,7 +13,9 @@ from typing import Final, NoReturn
 from controller.base import file_status
 from controller.base.errors import Invalid
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.inspection.inputs.files import STANDARD_INPUT, read_file, read_policies
+from controller.inspection.inputs.unread_policies import Unread, find_unread
 from controller.policy.api.field_types import GROUP
 from controller.policy.api.files import (
     POLICY_KINDS,
@@ -49,6 +51,17 @@ def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
     if not top_paths:
         return subfolder_sets
     return [read_policies(top_paths, limits, kinds=_ANY_KIND), *subfolder_sets]
+
+
+def skipped_files(paths: Sequence[Path], sets: Sequence[Sequence[Document]], limits: Limits) -> list[Unread]:
+    """Return the policies in and below `paths` that `read_sets` has not put into `sets`, such as hidden files."""
+    files = {Path(document.origin.rpartition(":")[0]) for documents in sets for document in documents}
+    unread = find_unread([*paths, *files], limits, follows_kustomizations=False)
+    # These are in a hidden or linked directory, because `lint` reads all others.
+    return [
+        replace(each, why="its directory is hidden or a link") if each.path_to_add != each.path and not each.remedy else each
+        for each in unread
+    ]
 
 
 def _walk(path: Path) -> Iterator[Path]:

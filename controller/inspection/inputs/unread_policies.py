@@ -1,64 +1,191 @@
-"""Find policies in subdirectories of `--policy`. Like `kubectl apply -f`, Sigward skips them, so it warns."""
+"""Find the policies that Sigward skips in a directory of policies, so that no command passes without them.
 
-import contextlib
+Like `kubectl apply -f`, Sigward reads only the YAML and JSON files directly in a directory.
+"""
+
 import os
 import re
+import shlex
 from collections import deque
 from collections.abc import Iterator, Sequence
-from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
-from controller.base import file_status
-from controller.base.units import MIB
+from msgspec import Struct
+
+from controller.base import file_status, on_demand
+from controller.base.errors import Invalid
+from controller.base.settings import Limits
+from controller.base.units import KIB
 from controller.base.wording import first_few
+from controller.inspection.inputs import kustomizations
 from controller.policy.api.field_types import GROUP
-from controller.policy.api.files import SUFFIXES
+from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES
 
-_MAX_ENTRIES: Final = 10_000
+if TYPE_CHECKING:
+    from controller.policy.api import yaml_file
+else:
+    yaml_file = on_demand.module("controller.policy.api.yaml_file")
+
+MAX_ENTRIES: Final = 100_000
 """Limits the search, because the directory may be a whole repository."""
 _MAX_LISTED_FILES: Final = 8
+_PEEKED_BYTES: Final = 64 * KIB
+"""A file with another extension is parsed only if this much of its start names Sigward's API group."""
 _POLICY_KIND: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Cluster)?TrustPolicy""")
 
 
-def find_unread(paths: Sequence[Path]) -> list[Path]:
-    """Return the policy files below `paths` that are not read: neither the file nor its own directory is in `paths`."""
-    given_paths = set(map(os.path.realpath, paths))
-    unread = []
-    for file in islice(_walk_breadth_first(paths), _MAX_ENTRIES):
-        if file.suffix.lower() not in SUFFIXES:
-            continue
-        is_read = os.path.realpath(file) in given_paths or os.path.realpath(file.parent) in given_paths
-        if not is_read and _has_policy(file):
-            unread.append(file)
+class Unread(Struct, frozen=True):
+    """A file or directory with policies that are not applied.
+
+    Attributes:
+        path: The file or directory.
+        why: Why it is skipped, such as `it is in a subdirectory`.
+        root: The directory that the user has named.
+        remedy: Only if its policies cannot be known: what to do about it.
+    """
+
+    path: Path
+    why: str
+    root: Path
+    remedy: str = ""
+
+    @property
+    def path_to_add(self) -> Path:
+        """The path with which Sigward would read the file."""
+        return self.path.parent if _has_name_of_policy_file(self.path) else self.path
+
+
+def find_unread(paths: Sequence[Path], limits: Limits, *, follows_kustomizations: bool = True) -> list[Unread]:
+    """Return what is skipped in and below the directories among `paths`, or listed by their Kustomizations."""
+    search = _Search(paths, limits)
+    unread: list[Unread] = []
+    for root in filter(_is_directory, paths):
+        unread += search.below(root, root)
+        if follows_kustomizations:
+            unread += search.listed_in(root, root)
     return unread
 
 
-def describe_unread(files: Sequence[Path]) -> str:
-    """Return a warning that names the files."""
-    return f"policies in subdirectories do not apply: {first_few(files, _MAX_LISTED_FILES)}"
+def describe_unread(unread: Sequence[Unread]) -> str:
+    """Return a warning that names the files. Its advice fits every command."""
+    return (
+        f"these policies do not apply: {first_few([each.path for each in unread], _MAX_LISTED_FILES)}; "
+        "Sigward reads only the YAML and JSON files directly in a directory, except hidden ones"
+    )
 
 
-def _walk_breadth_first(paths: Sequence[Path]) -> Iterator[Path]:
-    """Yield the non-hidden files and directories. Links are followed: a mounted ConfigMap links its subdirectories."""
-    queue = deque(paths)
-    seen: set[Path] = set()
-    while queue:
-        path = queue.popleft()
-        with contextlib.suppress(OSError):  # a subdirectory must not make the command fail
-            if path.is_dir() and (real := path.resolve()) not in seen:
-                seen.add(real)
-                entries = sorted(entry for entry in path.iterdir() if not entry.name.startswith("."))
-                queue += entries
-                yield from entries
+class _Search:
+    """Visits each file and directory once, under whichever name. `paths` are those that Sigward reads."""
+
+    def __init__(self, paths: Sequence[Path], limits: Limits) -> None:
+        self._limits = limits
+        self._entries_left = MAX_ENTRIES
+        self._kustomizations: set[str] = set()
+        # A file that is read may have a second name in a subdirectory, as in a mounted ConfigMap.
+        self._seen = {os.path.realpath(path) for path in paths if not _is_directory(path)}
+        self._seen.update(os.path.realpath(file) for path in paths for file in _files_read_in(path))
+
+    def below(self, start: Path, root: Path, why: str = "") -> Iterator[Unread]:
+        """Yield the unread policies at or below `start`, the nearest first. Links are followed."""
+        queue = deque([start])
+        while queue:
+            path = queue.popleft()
+            if (real := os.path.realpath(path)) in self._seen:
+                continue
+            self._seen.add(real)
+            try:
+                if file_status.is_file(path):
+                    if _has_policy(path, self._limits):
+                        yield Unread(path, why or _why_skipped(path), root)
+                elif _is_directory(path):
+                    # Neither Git's own data nor the earlier versions of a mounted ConfigMap are meant as policies.
+                    entries = sorted(each for each in path.iterdir() if each.name != ".git" and each.name[:2] != "..")
+                    self._entries_left -= len(entries)
+                    if self._entries_left < 0:
+                        too_many = f"it has more than {MAX_ENTRIES:,} entries, which were not all searched for policies"
+                        yield Unread(root, too_many, root, "give the policies a directory of their own")
+                        return
+                    queue += entries
+            except OSError as error:
+                may_hold_policies = _is_directory(path) or path.suffix.lower() in SUFFIXES
+                if may_hold_policies and path.name != "lost+found":  # only root may list this directory of a volume
+                    yield Unread(path, f"it cannot be read ({error.strerror})", root, "make it readable")
+
+    def listed_in(self, folder: Path, root: Path) -> Iterator[Unread]:
+        """Yield the unread policies that the Kustomization in `folder` lists, and itself if it may change or fetch any."""
+        for file in (folder / name for name in KUSTOMIZATION_FILES):
+            if (real := os.path.realpath(file)) in self._kustomizations:
+                continue
+            self._kustomizations.add(real)
+            remedy = f"use the output of `kustomize build {shlex.quote(str(root))}` as the policy file"
+            for value in _parse(file, self._limits):
+                if field := kustomizations.field_that_changes_policies(value):
+                    yield Unread(
+                        file, f"Sigward does not build a Kustomization, and its `{field}` may change policies", root, remedy
+                    )
+                for entry in kustomizations.sources(value):
+                    path = Path(os.path.normpath(folder / entry))
+                    if os.path.exists(path):  # noqa: PTH110 - `Path.exists` raises for a name that is no path
+                        yield from self.below(path, root, f"only {file} lists it")
+                        yield from self.listed_in(path, root)
+                    else:
+                        yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, remedy)
 
 
-def _has_policy(file: Path) -> bool:
-    """Whether a file seems to hold a policy. Its text is searched and not parsed, so a syntax error does not hide it."""
-    with contextlib.suppress(OSError):
-        if file_status.is_file(file):
-            with file.open("rb") as stream:
-                # Removing the zero bytes finds the text in a UTF-16 file, too.
-                raw = stream.read(MIB).replace(b"\0", b"")
-            return f"{GROUP}/v1".encode() in raw and _POLICY_KIND.search(raw) is not None
-    return False
+def _is_directory(path: Path) -> bool:
+    return os.path.isdir(path)  # noqa: PTH112 - `Path.is_dir` raises for a path that the user may not examine
+
+
+def _files_read_in(folder: Path) -> list[Path]:
+    try:
+        return [each for each in folder.iterdir() if _has_name_of_policy_file(each) and not each.is_dir()]
+    except OSError:  # it is a file, or reading the policies reports this
+        return []
+
+
+def _has_name_of_policy_file(file: Path) -> bool:
+    return file.suffix.lower() in SUFFIXES and not file.name.startswith(".")
+
+
+def _why_skipped(file: Path) -> str:
+    if _has_name_of_policy_file(file):
+        return "it is in a subdirectory"
+    return "it is hidden" if file.name.startswith(".") else "its name does not end in .yaml, .yml or .json"
+
+
+def _has_policy(file: Path, limits: Limits) -> bool:
+    """Whether a file holds a policy. A syntax error hides none in a YAML or JSON file, but a README only quotes one."""
+    has_suffix = file.suffix.lower() in SUFFIXES
+    names_group, names_kind = False, False
+    with file.open("rb") as stream:
+        text = b""
+        while (piece := stream.read(_PEEKED_BYTES)) and not (names_group and names_kind):
+            # Removing the zero bytes finds the text in a UTF-16 file, too. A word may span two pieces.
+            text = text[-KIB:] + piece.replace(b"\0", b"")
+            names_group = names_group or re.search(rf"{GROUP}\\?/v1".encode(), text) is not None
+            names_kind = names_kind or _POLICY_KIND.search(text) is not None
+            if not has_suffix:
+                break
+    return names_group and ((has_suffix and names_kind) or any(map(_is_policy, _parse(file, limits))))
+
+
+def _parse(file: Path, limits: Limits) -> list[Any]:
+    """Return the documents in a file; none if it is not YAML or JSON."""
+    try:
+        if not file_status.is_file(file):  # reading a pipe might never end
+            return []
+        with file.open("rb") as stream:
+            return [each.value for each in yaml_file.read(stream.read(limits.policy_file_bytes + 1), str(file), limits)]
+    except (Invalid, OSError):
+        return []
+
+
+def _is_policy(value: Any) -> bool:
+    """Whether a document is a policy, or a list with one."""
+    if not isinstance(value, dict):
+        return False
+    items = value.get("items")
+    return str(value.get("kind")).removesuffix("List") in POLICY_KINDS or (
+        isinstance(items, list) and any(map(_is_policy, items))
+    )

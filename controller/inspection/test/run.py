@@ -16,6 +16,7 @@ from typing import Final
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.kms import DisabledKey, KmsAnswer
 from controller.base.parsing import text_files
+from controller.base.structs import replace
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.review import read_header, read_review
 from controller.gate.admission.subject import Subject, Workload
@@ -23,6 +24,7 @@ from controller.gate.decision.report import Outcome, Report
 from controller.gate.pipeline.gate import Gate
 from controller.inspection.evaluation import session
 from controller.inspection.evaluation.undated_exceptions import with_creation_time
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies, advice_for_tests
 from controller.inspection.inputs import manifests
 from controller.inspection.inputs.compilation import fetch_feeds
 from controller.inspection.inputs.files import new_namespaces, read_root_json, read_whole, with_origin
@@ -102,14 +104,16 @@ class _Runner:
         self._settings = load(file.resolve(file.content.settings) if file.content.settings else None)
         self._limits = self._settings.limits
         self._documents: list[Document] = []
+        self._policy_paths = [file.resolve(path) for path in file.content.policies]
         self._read_policies()
         self._add_namespaces()
         self._replacement_roots = self._read_replacement_roots()
         self._records_by_folder: dict[Path, RecordedSource] = {}
         self._snapshots_by_record_and_time: dict[tuple[str, datetime], Snapshot] = {}
+        self._unread: UnreadPolicies | None = None
 
     def _read_policies(self) -> None:
-        for path in map(self._file.resolve, self._file.content.policies):
+        for path in self._policy_paths:
             try:
                 self._documents += read_directory(path, self._limits).documents
             except Invalid as error:
@@ -151,16 +155,26 @@ class _Runner:
             if key not in self._snapshots_by_record_and_time:
                 self._snapshots_by_record_and_time[key] = self._compile(source, namespaces=(), time=time)
             snapshot = self._snapshots_by_record_and_time[key]
-        reports = asyncio.run(self._evaluate(subjects, snapshot, source, time))
-        return compare(self._file.path, case, reports, time, folder), snapshot
+        reports = asyncio.run(self._evaluate(case, subjects, snapshot, source, time))
+        result = compare(self._file.path, case, reports, time, folder)
+        self._unread = self._unread or UnreadPolicies(self._policy_paths, snapshot, self._settings, advice_for_tests)
+        self._unread.use_namespaces_of(snapshot)
+        if doubt := self._unread.doubt_about(subjects, reports):
+            status = "Undecided" if result.status == "Passed" else result.status
+            result = replace(
+                result, status=status, problems=(*result.problems, f"unread {doubt.message}", f"next {doubt.advice}")
+            )
+        return result, snapshot
 
     async def _evaluate(
-        self, subjects: Sequence[Subject], snapshot: Snapshot, source: RecordedSource, time: datetime
+        self, case: Case, subjects: Sequence[Subject], snapshot: Snapshot, source: RecordedSource, time: datetime
     ) -> tuple[Report, ...]:
-        """Evaluate the images with a clock that always returns `time`."""
+        """Judge the next Pod of the images, or the single request of a `review`. The clock always returns `time`."""
         gate = Gate(self._settings, clock=time.timestamp, statuses=RecordedStatuses(source.record), explains=True)
         try:
-            return await gate.evaluate(subjects, snapshot, source, asyncio.get_running_loop().time() + _TIMEOUT)
+            gate_session = session.Session(gate, source, _TIMEOUT, self._settings, time.timestamp)
+            judge = gate_session.predict if case.review is None else gate_session.evaluate
+            return tuple(await judge(subjects, snapshot))
         finally:
             await gate.close()
 

@@ -48,7 +48,7 @@ async def _page(
             stage.push_image(image)  # without a signature
             # `monitoring/metrics:3.1` becomes the workload `metrics` in the namespace `monitoring`.
             namespace, name, _ = re.split("[/:]", image)
-            reports = await registry_session.evaluate(session.subjects_of([stage.full_name(image)], namespace), snapshot)
+            reports = await registry_session.predict(session.subjects_of([stage.full_name(image)], namespace), snapshot)
             workloads.append(_workload(name, reports))
     scope = document.ReportScope(workloads_from="the scenarios of sigward demo", policies_from="the demo's company")
     return formats.page(document.cluster_report(workloads, snapshot, scope, now))

@@ -147,7 +147,7 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: There is no image, or the policies cannot be used.
     """
     images = _read_images(arguments.images, arguments.policy or ())
-    job, policies = _read_job(arguments), read_visible_policies(arguments)
+    job, policies = _read_job(arguments), read_visible_policies(arguments, images)
     results: list[PrunedImage] = []
     if job and arguments.plan:
         plan, problems = asyncio.run(_plan(images, policies, job, arguments))
@@ -229,7 +229,8 @@ async def _prune_all(
     """Prune one image after the other, because two names may share a platform. Print each result at once."""
     older_than, deletes = arguments.older_than, arguments.delete
     if deletes and policies.errors:
-        note("no scan is removed, because a cluster that could not be read may need it")
+        unread = "a skipped policy" if arguments.policy else "a cluster that could not be read"
+        note(f"no scan is removed, because {unread} may need it")
         deletes = False
     if older_than is not None and policies.why_incomplete:
         note(f"--older-than does not apply, because {policies.why_incomplete}")

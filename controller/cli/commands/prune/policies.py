@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+from collections.abc import Sequence
 
 from msgspec import Struct, field
 
@@ -12,6 +13,7 @@ from controller.cli.cluster.connection import read_environment
 from controller.cli.inputs import options
 from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.evaluation import session
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies
 from controller.inspection.inputs.compilation import compile_fetching
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.prune.requirements import ClusterPolicies
@@ -26,7 +28,7 @@ class Policies(Struct):
     Attributes:
         clusters: Those of each cluster that has responded.
         first: The first of these clusters, for the JSON document.
-        errors: The other clusters.
+        errors: The other clusters, or a skipped policy file that matches an image.
         why_incomplete: Why some policies are unknown; empty if all were read.
     """
 
@@ -49,7 +51,7 @@ class Policies(Struct):
         return every[0].model_copy(update={"registries": registries, "second_opinion": strictest.second_opinion})
 
 
-def read_visible_policies(arguments: argparse.Namespace) -> Policies:
+def read_visible_policies(arguments: argparse.Namespace, images: Sequence[str]) -> Policies:
     """Read the files of `--policy`, or else the clusters.
 
     Raises:
@@ -60,7 +62,11 @@ def read_visible_policies(arguments: argparse.Namespace) -> Policies:
             note("--cluster has no effect, because --policy replaces the policies of all clusters")
         settings = options.settings(arguments)
         snapshot = session.compile_files(arguments.policy, CommandRoots(settings), fetches_feeds=False)
-        return Policies([ClusterPolicies("", settings, snapshot)])
+        policies = Policies([ClusterPolicies("", settings, snapshot)])
+        if doubt := UnreadPolicies(arguments.policy, snapshot, settings).doubt_about_names(images):
+            policies.errors.append(JobProblem("Error", f"{doubt.message}: {doubt.advice}"))
+            policies.why_incomplete = "a policy file was skipped"
+        return policies
     policies = Policies()
     for context in dict.fromkeys(filter(None, (arguments.context, *arguments.cluster))) or [""]:
         try:

@@ -38,7 +38,7 @@ webhook, with recorded images and at the recorded time, and need no network.
 exit status: 0 every test passed
              1 a test failed, or a policy is invalid; with --require-coverage, also if a requirement failed in no test
              2 wrong usage or input
-             3 no test failed, but a result is unknown, because the record has not all of the data
+             3 no test failed, but a result is unknown, because the record is incomplete or a policy file is skipped
 """
 _MARKS: Final[Mapping[Status, Mark]] = {"Passed": Mark.GOOD, "Failed": Mark.BAD, "Undecided": Mark.OPEN}
 _WORDS: Final[Mapping[Status, str]] = {"Passed": "passed", "Failed": "failed", "Undecided": "unknown"}

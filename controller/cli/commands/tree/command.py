@@ -7,7 +7,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from controller.base.errors import Code, SigwardError, Undecided
+from controller.base.errors import Code, Reason, SigwardError, Undecided
 from controller.base.model.reference import Reference
 from controller.base.settings import SecondOpinion, Settings
 from controller.cli.cluster.connection import read_environment
@@ -15,6 +15,7 @@ from controller.cli.inputs import options, trust_flags
 from controller.cli.messages import print_result, style
 from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.evaluation import session
+from controller.inspection.evaluation.unread_scopes import UnreadPolicies
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.tree.attachments import AttachedArtifact, Inventory, list_attachments
 from controller.json_models import output_models
@@ -34,7 +35,7 @@ nothing is verified: everyone who may push to the repository can attach anything
 The list includes the repositories that a policy names in signatureRepositories.
 
 exit status: 0 everything was listed, 1 the image does not exist or is invalid, 2 wrong usage or input,
-             3 a part could not be read
+             3 a part could not be read, or a policy file for the image is skipped
 """
 _TITLES: Final = {
     "Signature": "signature",
@@ -72,11 +73,13 @@ def run(arguments: argparse.Namespace) -> int:
     code: Literal[0, 3] = exit_codes.PASS
     # A gap is a part that could not be read. Status 3 means "try again", which does not help with a final gap, such as an
     # exceeded limit.
-    if any(not gap.is_final for gap in inventory.gaps):
+    if trust.doubt or any(not gap.is_final for gap in inventory.gaps):
         code = exit_codes.UNDECIDED
     heading = f"verified {live_cluster.describe(trust.cluster)}\n\n" if trust.cluster else ""
     text = heading + draw(_image_branch(arguments.image, inventory), style())
     print_result(_document(arguments.image, inventory, code, trust.cluster), text, arguments)
+    if trust.doubt:
+        note(f"{trust.doubt.message}: {trust.doubt.advice}")
     return code
 
 
@@ -86,6 +89,7 @@ class _Trust(Struct, frozen=True):
     settings: Settings
     policies: Snapshot | None = None
     cluster: output_models.Cluster | None = None
+    doubt: Reason | None = None  # about a policy file that is skipped
 
 
 def _find_trust(arguments: argparse.Namespace) -> _Trust:
@@ -95,7 +99,9 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
         flag_policy = trust_flags.read_flag_policy(arguments, settings.limits)
         roots = CommandRoots(settings)
         if flag_policy is None:
-            return _Trust(settings, session.compile_files(arguments.policy, roots, fetches_feeds=False))
+            policies = session.compile_files(arguments.policy, roots, fetches_feeds=False)
+            doubt = UnreadPolicies(arguments.policy, policies, settings).doubt_about_names([arguments.image])
+            return _Trust(settings, policies, doubt=doubt)
         return _Trust(settings, session.compile_flags(flag_policy, session.repositories_of([arguments.image]), roots))
 
     if live_cluster.is_configured(read_environment(arguments)):
