@@ -140,6 +140,11 @@ def signed_message(content: Content, digest: Digest) -> Message:
             return Message(content.payload)
         case Envelope():
             return Message(dsse.pae(content.payload_type, content.payload))
+        case MessageSignature(artifact=None) if content.artifact_hashes:  # a file that the command line has hashed
+            hashes = dict(content.artifact_hashes)
+            if hashes.get(digest.algorithm) != bytes.fromhex(digest.hex):
+                raise Refused(Code.DIGEST_MISMATCH, "the hashes are those of another file", expected=str(digest))
+            return Message(raw=None, digests=hashes, any_hash=content.by_file_tool)
         # A message signature is over the image manifest (`artifact`). If that was not fetched, its hash is enough: `digest`.
         case MessageSignature(artifact=None):
             return Message(raw=None, digests={digest.algorithm: bytes.fromhex(digest.hex)})

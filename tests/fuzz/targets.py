@@ -39,6 +39,7 @@ from controller.policy.predicates.scans import openvex, reports
 from controller.policy.predicates.scans.model import NoScanError
 from controller.registry import manifests
 from controller.tools.artifacts import authenticode, ber, cms, gitsign, openpgp, timestamps
+from controller.tools.artifacts.content import Content
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from controller.verify import certificates
 from controller.verify.authorities import openpgp_certificate
@@ -532,7 +533,7 @@ TARGETS: Final = {
     "timestamp": Target(read_timestamp, timestamp_seeds),
     "ocsp": Target(read_ocsp, ocsp_seeds),
     "crl": Target(read_crl, crl_seeds),
-    "cms": Target(lambda data: cms.detached(MANIFEST, data, LIMITS), cms_seeds),
+    "cms": Target(lambda data: cms.detached(Content.of(MANIFEST), data, LIMITS), cms_seeds),
     "pe": Target(read_executable, lambda: [executables.signed_program(_HOLDER, _timestamp_attribute)]),
     "msi": Target(read_executable, lambda: [executables.signed_installer(_HOLDER, _timestamp_attribute)]),
     "manifest": Target(read_manifest, manifest_seeds),

@@ -101,6 +101,7 @@ class MessageSignature(Struct, frozen=True):
         by_file_tool: Whether a general tool such as openssl made the signature. This occurs only when the command line
             verifies an ordinary file, whose bytes then take the place of the manifest. ECDSA may then use SHA-256, SHA-384
             or SHA-512 on any curve, and a timestamp may be encoded in BER instead of DER.
+        artifact_hashes: Only for such a file: its hashes by algorithm (`sha256`), if they stand for `artifact`.
     """
 
     algorithm: str
@@ -108,6 +109,7 @@ class MessageSignature(Struct, frozen=True):
     signature: bytes
     artifact: bytes | None = None
     by_file_tool: bool = False
+    artifact_hashes: tuple[tuple[str, bytes], ...] = ()
 
 
 class OpenPgpMessage(Struct, frozen=True):
@@ -319,9 +321,10 @@ def _content_parts(content: Content) -> tuple[bytes, ...]:
             for entry in signatures:
                 parts += (entry.keyid.encode(), entry.signature)
             return tuple(parts)
-        case MessageSignature(algorithm, digest, signature, artifact, by_file_tool):
+        case MessageSignature(algorithm, digest, signature, artifact, by_file_tool, artifact_hashes):
             file_tool_marker = (b"file",) if by_file_tool else ()
-            return (algorithm.encode(), digest, signature, artifact or b"", *file_tool_marker)
+            hashes = (name.encode() + value for name, value in artifact_hashes)
+            return (algorithm.encode(), digest, signature, artifact or b"", *file_tool_marker, *hashes)
         case OpenPgpMessage(message):
             return (message,)
         case NotationEnvelope(media_type, raw, target):

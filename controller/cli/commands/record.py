@@ -235,7 +235,7 @@ async def _evaluate(
     named = session.subjects_of(images, arguments.namespace)
     objects = given.parsed.workloads if given.parsed else ()
     subjects = [*named, *(subject for each in objects for subject in each.subjects)]
-    gate = Gate(settings, statuses=StatusRecorder(recorder, StatusClient(settings)))
+    gate = Gate(settings, time.time, statuses=StatusRecorder(recorder, StatusClient(settings)))
     try:
         reports = await session.Session(gate, recorder, arguments.timeout, settings, time.time).predict(subjects, policies)
     finally:

@@ -5,7 +5,6 @@ test this command.
 """
 
 import argparse
-import hashlib
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -21,8 +20,8 @@ from controller.base.settings import Limits, Settings
 from controller.base.structs import replace
 from controller.cli.inputs import options, trust_flags
 from controller.cli.messages import print_result
-from controller.inspection.batch.file_signature import WHOLE_FILE_BYTES
-from controller.inspection.inputs.files import file_errors, read_file, read_root_documents, read_whole
+from controller.inspection.batch.file_signature import read_content
+from controller.inspection.inputs.files import read_file, read_root_documents
 from controller.inspection.inputs.flag_policy import IDENTITY, ISSUER, read_keys
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.json_models import output_models
@@ -30,12 +29,14 @@ from controller.messages.remedies import own_advice, trust_remedy
 from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.notes import note
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.detached import split_bundles
+from controller.tools.artifacts.signed import with_content
 from controller.verify import roots
 from controller.verify.authorities.identity import IdentityPattern, TrustedIdentity
 from controller.verify.authorities.keyless import KeylessAuthority
 from controller.verify.authorities.public_keys import KeyedAuthority
-from controller.verify.formats import bundle, with_image_manifest
+from controller.verify.formats import bundle
 from controller.verify.keys import NamedKey, parse
 from controller.verify.roots import TrustedRoot
 from controller.verify.roots.builtin import PUBLIC_GOOD, STAGING
@@ -100,11 +101,12 @@ def run(arguments: argparse.Namespace) -> int:
     authorities = [_build_authority(arguments, root, limits) for root in _read_trusted_roots(arguments, settings)]
 
     # A file whose name looks like a digest can be written as ./sha256:….
-    content: bytes | None = None
+    content: Content | None = None
     if arguments.artifact.startswith(("sha256:", "sha512:")):
         digests = [Digest.parse(arguments.artifact)]
     else:
-        content, digests = _read_artifact(Path(arguments.artifact))
+        content = _read_artifact(Path(arguments.artifact))
+        digests = list(content.digests)
     raw = _read_limited(arguments.bundle, "--bundle", limits.attestation_bytes)
 
     refusals_by_line: dict[int, Reason] = {}
@@ -112,10 +114,8 @@ def run(arguments: argparse.Namespace) -> int:
         try:
             attachment = Attachment(_PLACEHOLDER_ORIGIN, media_type="", artifact_type="", annotations={}, payload=text)
             evidence = bundle.parse(attachment, limits)
-            # Some keys, such as Ed25519, sign the content itself and not its digest. For an image that content is its
-            # manifest, so the file is passed in place of a manifest.
             if content is not None:
-                evidence = with_image_manifest(evidence, content)
+                evidence = with_content(evidence, content)
             verified = _verify_under_any_root(authorities, evidence, digests)
             if arguments.second_opinion:
                 _require_second_opinion(evidence, verified)
@@ -158,17 +158,13 @@ def _identity_pattern(given: dict[str, str]) -> IdentityPattern:
     return IdentityPattern("exact", given["exact"]) if "exact" in given else IdentityPattern("regex", given["regex"])
 
 
-def _read_artifact(path: Path) -> tuple[bytes | None, list[Digest]]:
-    """Return the content and the digests of a file. The content is None if it may not fit into memory."""
-    with file_errors(path, field="FILE_OR_DIGEST"):
-        if path.stat().st_size > WHOLE_FILE_BYTES:
-            digests = []
-            for algorithm in ("sha256", "sha512"):
-                with path.open("rb") as stream:
-                    digests.append(Digest.parse(f"{algorithm}:{hashlib.file_digest(stream, algorithm).hexdigest()}"))
-            return None, digests
-    content = read_whole(path, WHOLE_FILE_BYTES, field="FILE_OR_DIGEST")
-    return content, [Digest.of(content), Digest.of(content, "sha512")]
+def _read_artifact(path: Path) -> Content:
+    try:
+        return read_content(path, field="FILE_OR_DIGEST")
+    except Refused as error:  # an endless pipe or device is wrong input, and no verdict
+        raise Invalid(
+            error.reason.code, error.reason.message, field="FILE_OR_DIGEST", expected=error.reason.expected
+        ) from None
 
 
 def _read_limited(path: Path, flag: str, limit: int) -> bytes:

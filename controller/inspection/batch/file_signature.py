@@ -3,21 +3,23 @@
 import base64
 import binascii
 import hashlib
+import stat
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Final
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Invalid, Refused
 from controller.base.parsing import der, text_files
 from controller.inspection.inputs.files import file_errors, read_file
 from controller.tools.artifacts import detached
+from controller.tools.artifacts.content import HASHES, Content
 from controller.verify.keys import Message, PublicKey
 
 _SIGNATURE_BYTES: Final = 64 * 1024
 """The limit for a signature file. It is ample: the longest signature (ML-DSA-87) has 4,627 bytes, a third more in base64."""
 WHOLE_FILE_BYTES: Final = 1024 * 1024 * 1024
 """Longest file for keys that sign the content and not its hash: such a file must fit into memory."""
-_HASHES: Final = ("sha256", "sha384", "sha512")
 _CHUNK: Final = 1024 * 1024
 
 
@@ -67,16 +69,37 @@ def _read_message(path: Path, key: PublicKey) -> Message:
     """Return the file in the form that the key needs for verification.
 
     A scheme without a hash name, such as Ed25519, signs the content itself, so the whole file is read. The remaining
-    schemes sign a hash. A bare signature does not name the hash algorithm, so all of `_HASHES` are computed and allowed.
+    schemes sign a hash. A bare signature does not name the hash algorithm, so all of `HASHES` are computed and allowed.
     """
     if any(not scheme.hash_name for scheme in key.schemes):
         return Message(read_limited(path, WHOLE_FILE_BYTES, "the file"))
-    return Message(raw=None, digests=hash_file(path, _HASHES), any_hash=True)
+    return Message(raw=None, digests=hash_file(path), any_hash=True)
 
 
-def hash_file(path: Path, algorithms: tuple[str, ...]) -> dict[str, bytes]:
-    """Hash a file of any length."""
-    hashes = {name: hashlib.new(name) for name in algorithms}
+def read_content(path: Path, field: str = "") -> Content:
+    """Hash a file of any length in pieces. It is read whole only if a signature needs that. This function blocks.
+
+    `field` is the argument that names the file, for messages.
+    """
+    with file_errors(path if field else f"the file {path}", field=field):
+        status = path.stat()
+    if not stat.S_ISREG(status.st_mode):  # a pipe can be read only once
+        return Content.of(read_limited(path, WHOLE_FILE_BYTES, "the file"))
+    hashes = hash_file(path)
+
+    @cache
+    def read_whole() -> bytes:
+        raw = read_limited(path, WHOLE_FILE_BYTES, "the file")
+        if hashlib.sha256(raw).digest() != hashes["sha256"]:
+            raise Invalid(Code.INVALID_FILE, f"the file {path} has changed while it was verified")
+        return raw
+
+    return Content(status.st_size, hashes.__getitem__, read_whole)
+
+
+def hash_file(path: Path) -> dict[str, bytes]:
+    """Return the `HASHES` of a file of any length."""
+    hashes = {name: hashlib.new(name) for name in HASHES}
     with file_errors(f"the file {path}"), path.open("rb") as stream:
         while chunk := stream.read(_CHUNK):
             for state in hashes.values():

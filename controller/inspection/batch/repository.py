@@ -13,7 +13,8 @@ from typing import Final
 from controller.base.errors import Code, Invalid, Refused, Undecided
 from controller.base.settings import Limits
 from controller.tools.artifacts import git
-from controller.tools.artifacts.signed import SignedArtifact, digests_of, no_signature_error
+from controller.tools.artifacts.content import Content
+from controller.tools.artifacts.signed import SignedArtifact, no_signature_error
 
 _HASHES: Final = {40: "sha1", 64: "sha256"}
 """The hash algorithm of a repository, by the number of hex digits in an object ID."""
@@ -51,7 +52,7 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     if hashlib.new(hash_name, b"%s %d\0%s" % (kind, len(raw), raw)).hexdigest() != object_id.decode():
         raise Refused(Code.DIGEST_MISMATCH, "the git object does not have the hash in its name")
     signatures = git.tag(raw, tag, limits) if tag else git.commit(raw, hash_name, limits)
-    return SignedArtifact(digests_of(raw), tuple(signatures))
+    return SignedArtifact(Content.of(raw).digests, tuple(signatures))
 
 
 def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:

@@ -17,7 +17,6 @@ from typing import Any
 
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Envelope, Evidence, Format
-from controller.base.model.reference import Digest
 from controller.base.parsing.strict_json import read_object
 from controller.base.parsing.text_files import as_utf8
 from controller.base.settings import SecondOpinion, Settings
@@ -26,12 +25,14 @@ from controller.inspection.batch import file_signature, repository
 from controller.inspection.batch.entry import File
 from controller.inspection.batch.file_signature import WHOLE_FILE_BYTES, read_limited
 from controller.inspection.batch.package_index import PackageIndex
+from controller.inspection.batch.signed_lists import SignedList, SignedLists
 from controller.inspection.batch.trust import TrustFiles, read_key
 from controller.inspection.evaluation.unread_scopes import as_error
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.tools.artifacts import authenticode, checksums, detached, openpgp, packages
-from controller.tools.artifacts.evaluation import Passed, evaluate
-from controller.tools.artifacts.signed import Piece, SignedArtifact, digests_of
+from controller.tools.artifacts.content import Content, digests_from
+from controller.tools.artifacts.evaluation import Passed, Verifications, evaluate
+from controller.tools.artifacts.signed import Piece, SignedArtifact
 from controller.verify import keys
 
 
@@ -45,6 +46,7 @@ class FileVerifier:
         self._timeout = timeout
         self._trust = TrustFiles(folder, roots, settings)
         self._revocation_statuses = CertificateStatuses(settings, time.time)
+        self._lists = SignedLists(self._read_signed_list)
 
     async def aclose(self) -> None:
         """Close the connections to revocation servers."""
@@ -64,7 +66,10 @@ class FileVerifier:
         index_documents = []
         if entry.index:
             index_documents = await PackageIndex(entry.index, self._settings, self._timeout).documents(entry)
-        signed = await asyncio.to_thread(self._read_artifact, entry, index_documents)
+        if entry.type == "file" and entry.checksums:
+            signed, shared = await self._read_listed_file(entry)
+        else:
+            signed, shared = await asyncio.to_thread(self._read_artifact, entry, index_documents), None
         if entry.type == "file":
             _check_flags_fit(entry, [piece.evidence for piece in signed.pieces])
         # An SSH signature states its purpose (its namespace, such as `git` or `file`), and `allowed_signers` may allow a key
@@ -76,7 +81,12 @@ class FileVerifier:
         # The second opinion is an additional verification of keyless evidence by sigstore-python.
         needs_second_opinion = self._settings.second_opinion is SecondOpinion.REQUIRE
         passed = await evaluate(
-            signed, policies, time.time(), self._revocation_statuses.fetch, needs_second_opinion=needs_second_opinion
+            signed,
+            policies,
+            time.time(),
+            self._revocation_statuses.fetch,
+            needs_second_opinion=needs_second_opinion,
+            shared=shared,
         )
         if doubt := self._trust.doubt_about(entry):
             raise as_error(doubt)
@@ -96,21 +106,17 @@ class FileVerifier:
         path = self._folder / entry.path
         if entry.type == "git":
             return repository.read(path, entry.tag, entry.commit, self._limits, self._timeout)
-        if entry.type in {"executable", "file"} and not entry.checksums:
-            content = read_limited(path, WHOLE_FILE_BYTES, "the file")
-            if entry.type == "file":
-                pieces = self._read_detached_signatures(content, entry.signature)
-            else:
-                pieces = authenticode.read(content, self._limits)
-            return SignedArtifact(digests_of(content), tuple(pieces))
+        if entry.type == "file":
+            content = file_signature.read_content(path)
+            return SignedArtifact(content.digests, tuple(self._read_detached_signatures(content, entry.signature)))
+        if entry.type == "executable":
+            raw = read_limited(path, WHOLE_FILE_BYTES, "the file")
+            return SignedArtifact(Content.of(raw).digests, tuple(authenticode.read(raw, self._limits)))
 
         # In the remaining cases a signed document names the hash of the file, so its content need not be in memory.
-        hashes = file_signature.hash_file(path, checksums.HASHES)
-        sha256 = Digest.parse(f"sha256:{hashes['sha256'].hex()}")
-        sha512 = Digest.parse(f"sha512:{hashes['sha512'].hex()}")
-        if entry.type == "file":
-            pieces = self._read_checksum_signatures(entry, hashes)
-        elif entry.type == "helm":
+        hashes = file_signature.hash_file(path)
+        sha256, sha512 = digests_from(hashes)
+        if entry.type == "helm":
             pieces = self._read_chart_signatures(entry, path.name, hashes)
         else:  # a Python or npm package
             local_documents = [self._read_json_file(name) for name in entry.signature]
@@ -131,21 +137,23 @@ class FileVerifier:
             pieces += signatures
         return pieces
 
-    def _read_checksum_signatures(self, entry: File, hashes: Mapping[str, bytes]) -> list[Piece]:
+    async def _read_listed_file(self, entry: File) -> tuple[SignedArtifact, Verifications]:
         """Check that the list of checksums has the file with its hash, and return the signatures over that list."""
-        list_path = self._folder / entry.checksums
-        text = read_limited(list_path, self._limits.attestation_bytes, "the list of checksums")
+        path = self._folder / entry.path
+        hashes = await asyncio.to_thread(file_signature.hash_file, path)
+        signed_list = await self._lists.of(entry)
+        signed_list.checksums.check(_name_in_list(path, self._folder / entry.checksums), hashes)
+        return SignedArtifact(digests_from(hashes), signed_list.pieces), signed_list.verifications
+
+    def _read_signed_list(self, entry: File) -> SignedList:
+        text = read_limited(self._folder / entry.checksums, self._limits.attestation_bytes, "the list of checksums")
         if entry.signature == (entry.checksums,):  # the list contains its own OpenPGP signature
             text, pieces = openpgp.clear_signed(text)
         else:
-            pieces = self._read_detached_signatures(text, entry.signature)
-        # The list names a file by its path from the list's directory. For a file outside of it, the bare name is looked up.
-        relative = Path(os.path.relpath(self._folder / entry.path, list_path.parent))
-        name_in_list = relative.name if ".." in relative.parts else relative.as_posix()
-        checksums.check_listed(text, name_in_list, hashes)
-        return pieces
+            pieces = self._read_detached_signatures(Content.of(text), entry.signature)
+        return SignedList(checksums.ChecksumList.parse(text), tuple(pieces))
 
-    def _read_detached_signatures(self, content: bytes, names: Sequence[str]) -> list[Piece]:
+    def _read_detached_signatures(self, content: Content, names: Sequence[str]) -> list[Piece]:
         return [piece for name in names for piece in detached.read(content, self._read_signature_file(name), self._limits)]
 
     def _read_json_file(self, name: str) -> dict[str, Any]:
@@ -155,6 +163,12 @@ class FileVerifier:
 
     def _read_signature_file(self, name: str) -> bytes:
         return read_limited(self._folder / name, self._limits.attestation_bytes, "the signature")
+
+
+def _name_in_list(path: Path, list_path: Path) -> str:
+    """A list names a file by its path from the list's directory. For a file outside of it, the bare name is looked up."""
+    relative = Path(os.path.relpath(path, list_path.parent))
+    return relative.name if ".." in relative.parts else relative.as_posix()
 
 
 def _check_flags_fit(entry: File, evidence: Sequence[Evidence]) -> None:

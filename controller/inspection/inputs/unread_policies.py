@@ -20,7 +20,7 @@ from controller.base.units import KIB
 from controller.base.wording import first_few
 from controller.inspection.inputs import kustomizations
 from controller.policy.api.field_types import GROUP
-from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES
+from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES, is_kustomization
 
 if TYPE_CHECKING:
     from controller.policy.api import yaml_file
@@ -120,6 +120,8 @@ class _Search:
             self._kustomizations.add(real)
             remedy = f"use the output of `kustomize build {shlex.quote(str(root))}` as the policy file"
             for value in _parse(file, self._limits):
+                if not isinstance(value, dict) or not is_kustomization(value, str(file)):
+                    continue
                 if field := kustomizations.field_that_changes_policies(value):
                     yield Unread(
                         file, f"Sigward does not build a Kustomization, and its `{field}` may change policies", root, remedy

@@ -15,6 +15,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing import der
 from controller.base.settings import Limits
 from controller.tools.artifacts import ber, cms, msi
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, no_signature_error
 
 _DOCUMENT_NAME: Final = "Authenticode signature"
@@ -140,4 +141,4 @@ def _to_piece(
     if signed_hash != actual_hash:
         message = "the file changed after signing"
         raise Refused(Code.WRONG_DIGEST, message, expected=signed_hash[:64].hex(), found=actual_hash.hex())
-    return signature.to_piece(indirect_data.content, _INDIRECT_DATA_OID, limits)
+    return signature.to_piece(Content.of(indirect_data.content), _INDIRECT_DATA_OID, limits)

@@ -8,7 +8,8 @@ file's name with the file's hash.
 
 import base64
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from pathlib import PurePosixPath
 from typing import Final
 
@@ -16,9 +17,8 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Refused
 from controller.base.parsing.text_files import as_utf8
+from controller.tools.artifacts.content import HASHES
 
-HASHES: Final = ("sha256", "sha384", "sha512")
-"""The strong hash algorithms. A line with any other algorithm, such as MD5, proves nothing."""
 _ALGORITHM_BY_HEX_LENGTH: Final = {32: "md5", 40: "sha1", 56: "sha224", 64: "sha256", 96: "sha384", 128: "sha512"}
 _HEX: Final = "(?P<hash>[0-9a-fA-F]{32,128})"
 _ONLY_HASH: Final = re.compile(_HEX)
@@ -49,19 +49,76 @@ class _ListedHash(Struct, frozen=True):
         return self.value.lower().replace(":", "") == digest.hex() or self.value == base64.b64encode(digest).decode()
 
 
-def check_listed(text: bytes, name: str, hashes: Mapping[str, bytes]) -> None:
-    """Check that a list has the file under this name. `hashes` has the file's digests by the names in `HASHES`."""
-    lines = _split_lines(as_utf8(text))
-    if len(lines) == 1 and _ONLY_HASH.fullmatch(lines[0].strip()):  # a file such as tool.tgz.sha256
-        entries = [_entry_without_algorithm(name, lines[0].strip())]
-    else:
+class ChecksumList:
+    """The hashes in a list. Checking a file costs the same for a list of any length.
+
+    `single_hash` is the content of a list that names no file.
+    """
+
+    def __init__(self, lines: Sequence[str], entries: Iterable[_ListedHash], single_hash: str = "") -> None:
+        self._lines = lines
+        self._by_path: dict[PurePosixPath, list[_ListedHash]] = {}
+        self._first_by_base_name: dict[str, _ListedHash] = {}
+        for entry in entries:
+            path = PurePosixPath(entry.name)
+            self._by_path.setdefault(path, []).append(entry)
+            self._first_by_base_name.setdefault(path.name, entry)
+        self._single_hash = single_hash
+
+    @classmethod
+    def parse(cls, text: bytes) -> "ChecksumList":
+        """Read a list such as `SHA256SUMS`, or a file with a single hash, such as `tool.tgz.sha256`."""
+        lines = _split_lines(as_utf8(text))
+        if len(lines) == 1 and _ONLY_HASH.fullmatch(lines[0].strip()):
+            return cls(lines, entries=(), single_hash=lines[0].strip())
         entries = list(_parse_entries(lines))
-    if not entries:
-        found = repr(lines[0][:_MAX_QUOTED_LENGTH]) if lines else "an empty list"
-        raise Refused(
-            Code.DIGEST_NOT_LISTED, "the list has no line that Sigward can read", expected=_SUPPORTED_FORMS, found=found
-        )
-    _check_entries(entries, lines, name, hashes)
+        if not entries:
+            found = repr(lines[0][:_MAX_QUOTED_LENGTH]) if lines else "an empty list"
+            message = "the list has no line that Sigward can read"
+            raise Refused(Code.DIGEST_NOT_LISTED, message, expected=_SUPPORTED_FORMS, found=found)
+        return cls(lines, entries)
+
+    def check(self, name: str, hashes: Mapping[str, bytes]) -> None:
+        """Check that the list has a strong hash for the file, and that all its strong hashes are right.
+
+        `hashes` has the file's digests by the names in `HASHES`. A line with another algorithm, such as MD5, proves nothing.
+        """
+        entries = self._by_path.get(PurePosixPath(name))
+        if self._single_hash:
+            entries = [_entry_without_algorithm(name, self._single_hash)]
+        if not entries:
+            raise self._not_listed_error(name)
+
+        strong_entries = [entry for entry in entries if entry.algorithm in HASHES]
+        if not strong_entries:
+            message = f"the signed list has only weak or unsupported hashes for {name}"
+            algorithms = ", ".join(sorted({entry.algorithm for entry in entries}))
+            raise Refused(Code.DIGEST_NOT_LISTED, message, expected=", ".join(HASHES), found=algorithms[:_MAX_QUOTED_LENGTH])
+        for entry in strong_entries:
+            digest = hashes[entry.algorithm]
+            if not entry.is_equal_to(digest):
+                message = f"the signed list has another hash for {name}"
+                raise Refused(Code.WRONG_DIGEST, message, expected=entry.value.lower(), found=digest.hex())
+
+    def _not_listed_error(self, name: str) -> Refused:
+        """Return the error for a file that the list does not have, with the likely cause."""
+        base_name = PurePosixPath(name).name
+        no_hash_message = f"the signed list has no hash for {name}"
+        if entry := self._first_by_base_name.get(base_name):  # a file of the same name in another directory
+            expected = "the file at its listed path, seen from the directory of the list"
+            found = repr(entry.name[:_MAX_QUOTED_LENGTH])
+            return Refused(Code.DIGEST_NOT_LISTED, no_hash_message, expected=expected, found=found)
+        for line in self._unreadable_lines:
+            if base_name in line:
+                message = f"the list names {name} only in a line that Sigward cannot read"
+                return Refused(
+                    Code.DIGEST_NOT_LISTED, message, expected=_SUPPORTED_FORMS, found=repr(line[:_MAX_QUOTED_LENGTH])
+                )
+        return Refused(Code.DIGEST_NOT_LISTED, no_hash_message)
+
+    @cached_property
+    def _unreadable_lines(self) -> list[str]:
+        return [line for line in self._lines if not _has_known_form(line)]
 
 
 def check_chart(text: bytes, name: str, hashes: Mapping[str, bytes]) -> None:
@@ -70,7 +127,7 @@ def check_chart(text: bytes, name: str, hashes: Mapping[str, bytes]) -> None:
     _metadata, _separator, file_list = text.partition(b"\r\n...\r\nfiles:\r\n")
     lines = _split_lines(file_list)
     entries = [_entry_without_algorithm(entry["name"], entry["hash"]) for line in lines if (entry := _HELM.fullmatch(line))]
-    _check_entries(entries, lines, name, hashes)
+    ChecksumList(lines, entries).check(name, hashes)
 
 
 def _split_lines(text: bytes) -> list[str]:
@@ -111,42 +168,6 @@ def _normalize_algorithm(label: str) -> str:
 def _entry_without_algorithm(name: str, value: str) -> _ListedHash:
     """Return an entry for a line that names no algorithm. The length of the hash tells it."""
     return _ListedHash(name, _ALGORITHM_BY_HEX_LENGTH.get(len(value), f"a hash of {len(value)} digits"), value)
-
-
-def _check_entries(entries: Sequence[_ListedHash], lines: Sequence[str], name: str, hashes: Mapping[str, bytes]) -> None:
-    """Check that the list has a strong hash for the file, and that all its strong hashes are right."""
-    path = PurePosixPath(name)
-    file_entries = [entry for entry in entries if PurePosixPath(entry.name) == path]
-    if not file_entries:
-        raise _not_listed_error(entries, lines, name)
-
-    strong_entries = [entry for entry in file_entries if entry.algorithm in HASHES]
-    if not strong_entries:
-        message = f"the signed list has only weak or unsupported hashes for {name}"
-        algorithms = ", ".join(sorted({entry.algorithm for entry in file_entries}))
-        raise Refused(Code.DIGEST_NOT_LISTED, message, expected=", ".join(HASHES), found=algorithms[:_MAX_QUOTED_LENGTH])
-    for entry in strong_entries:
-        digest = hashes[entry.algorithm]
-        if not entry.is_equal_to(digest):
-            message = f"the signed list has another hash for {name}"
-            raise Refused(Code.WRONG_DIGEST, message, expected=entry.value.lower(), found=digest.hex())
-
-
-def _not_listed_error(entries: Sequence[_ListedHash], lines: Sequence[str], name: str) -> Refused:
-    """Return the error for a file that the list does not have, with the likely cause."""
-    base_name = PurePosixPath(name).name
-    no_hash_message = f"the signed list has no hash for {name}"
-    for entry in entries:
-        # The list has a file of the same name in another directory.
-        if PurePosixPath(entry.name).name == base_name:
-            expected = "the file at its listed path, seen from the directory of the list"
-            found = repr(entry.name[:_MAX_QUOTED_LENGTH])
-            return Refused(Code.DIGEST_NOT_LISTED, no_hash_message, expected=expected, found=found)
-    for line in lines:
-        if base_name in line and not _has_known_form(line):
-            message = f"the list names {name} only in a line that Sigward cannot read"
-            return Refused(Code.DIGEST_NOT_LISTED, message, expected=_SUPPORTED_FORMS, found=repr(line[:_MAX_QUOTED_LENGTH]))
-    return Refused(Code.DIGEST_NOT_LISTED, no_hash_message)
 
 
 def _has_known_form(line: str) -> bool:

@@ -19,7 +19,9 @@ from controller.base.parsing import der
 from controller.base.parsing.der import Element
 from controller.base.settings import Limits
 from controller.base.structs import replace
+from controller.base.units import MIB
 from controller.tools.artifacts import ber, gitsign, timestamps
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.signed import Piece, wrap_signature
 from controller.verify import certificates
 from controller.verify.certificates import Certificate
@@ -27,6 +29,8 @@ from controller.verify.formats.timestamp import CONTENT_TYPE, HASHES, MESSAGE_DI
 
 DATA: Final = "1.2.840.113549.1.7.1"
 """The content type of arbitrary bytes (id-data)."""
+_MAX_TEXT_BYTES: Final = 16 * MIB
+"""A larger file is not read whole only to improve a message."""
 _DOCUMENT_NAME: Final = "CMS signature"
 _ENCODED_SIGNED_DATA: Final = bytes.fromhex("06092a864886f70d010702")
 """The object identifier of SignedData in DER."""
@@ -58,7 +62,7 @@ class CmsSignature(Struct, frozen=True):
     signature: bytes
     unsigned_attributes: Mapping[str, tuple[Element, ...]]
 
-    def to_piece(self, content: bytes, content_type: str, limits: Limits) -> Piece:
+    def to_piece(self, content: Content, content_type: str, limits: Limits) -> Piece:
         """Check that the signed bytes are about `content` of this type, and return the signature over them."""
         message = self._signed_bytes(content, content_type)
         certificate = self._find_signing_certificate(limits)
@@ -69,7 +73,7 @@ class CmsSignature(Struct, frozen=True):
             certificate=certificate.der,
             chain=tuple(element.raw for element in self.certificates if element.raw != certificate.der),
             log_entries=tuple(
-                gitsign.log_entry(entry.content, message, self.signature, certificate) for entry in log_entries
+                gitsign.log_entry(entry.content, message.read(), self.signature, certificate) for entry in log_entries
             ),
             timestamps=tuple(tokens),
         )
@@ -81,13 +85,13 @@ class CmsSignature(Struct, frozen=True):
         piece = wrap_signature(message, self.signature, material, by_file_tool=True)
         return replace(piece, hints=hints)
 
-    def _signed_bytes(self, content: bytes, content_type: str) -> bytes:
+    def _signed_bytes(self, content: Content, content_type: str) -> Content:
         """Return the signed attributes, which must name the content and its type, or else the content (section 5.4)."""
         algorithm = hash_name(self.hash_algorithm)
         if self.attributes is None and content_type == DATA:  # section 5.3 allows this for no other type
             # If a signature has attributes, the key signs their encoding and not the file. An attacker could remove the
             # attributes from such a signature, and offer their encoding as a "signed" file. That would verify.
-            if _is_signed_attributes(content):
+            if _is_signed_attributes(content.read()):
                 raise Refused(Code.WRONG_PAYLOAD_TYPE, "the content is the signed attributes of another signature")
             return content
         attributes = _parse_attributes(self.attributes)
@@ -96,13 +100,14 @@ class CmsSignature(Struct, frozen=True):
             raise Refused(Code.WRONG_PAYLOAD_TYPE, "the signature is for another type of content", expected=content_type)
 
         signed_hashes = [value.content for value in attributes.get(MESSAGE_DIGEST, ())]
-        if signed_hashes == [hashlib.new(algorithm, content).digest()]:
+        if signed_hashes == [content.hash(algorithm)]:
             # The attributes are stored under the tag [0], but signed with the tag SET.
-            return der.encode(der.SET, self.attributes.content)
+            return Content.of(der.encode(der.SET, self.attributes.content))
         # The hash is wrong. For a better message, test for a common cause: without `-binary`, openssl converts the line
         # ends.
-        content_with_crlf = content.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")
-        if signed_hashes == [hashlib.new(algorithm, content_with_crlf).digest()]:
+        text = content.read() if content.size <= _MAX_TEXT_BYTES else b""
+        content_with_crlf = text.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")
+        if text and signed_hashes == [hashlib.new(algorithm, content_with_crlf).digest()]:
             message = "the signature is over this content with CRLF as line ends"
             raise Refused(Code.WRONG_DIGEST, message, expected="a signature of the exact bytes: openssl cms -sign -binary")
         raise Refused(Code.WRONG_DIGEST, "the signature is over other content")
@@ -149,7 +154,7 @@ def is_signed_data(raw: bytes) -> bool:
     return raw.startswith(bytes([der.SEQUENCE])) and _ENCODED_SIGNED_DATA in after_header
 
 
-def detached(content: bytes, raw: bytes, limits: Limits) -> list[Piece]:
+def detached(content: Content, raw: bytes, limits: Limits) -> list[Piece]:
     """Read the signatures over `content` from a ContentInfo."""
     return usable_pieces(read(raw), lambda signature: signature.to_piece(content, DATA, limits))
 

@@ -11,6 +11,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.text_files import as_utf8
 from controller.base.settings import Limits
 from controller.tools.artifacts import cms, json_signatures, openpgp, ssh
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, wrap_signature
 
 _CMS_ARMOR: Final = re.compile(rb"-----BEGIN (CMS|PKCS7|SIGNED MESSAGE)-----(?P<body>[A-Za-z0-9+/=\s]+)-----END \1-----")
@@ -55,7 +56,7 @@ _UNSUPPORTED_FORMS: Final = (
 )
 
 
-def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
+def read(content: Content, signature: bytes, limits: Limits) -> list[Piece]:
     """Read the signatures over `content` from a file in any of the formats. A `Piece` is an unverified signature.
 
     Raises:
@@ -68,7 +69,7 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
     # Binary data: OpenPGP packets, or else a raw signature, as from `openssl dgst -sign` or `cosign sign-blob`.
     if not text:
         if is_binary_openpgp(signature):
-            return openpgp.detached(content, signature)
+            return openpgp.detached(content.read(), signature)
         # `by_file_tool` lets the verifier accept the additional hash algorithms that tools such as openssl use with ECDSA.
         return [wrap_signature(content, decoded, by_file_tool=True)]
 
@@ -80,7 +81,7 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
     if text.startswith(ssh.BEGIN):
         return [ssh.read(content, text, namespace="file")]
     if text.startswith(openpgp.BEGIN):
-        return openpgp.detached(content, text)
+        return openpgp.detached(content.read(), text)
     raise _unsupported_form_error(text)
 
 

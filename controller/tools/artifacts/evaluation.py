@@ -8,13 +8,14 @@ authority try every piece, and then uses the same evaluation of requirements as 
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Sequence
 from functools import partial
 
 from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Invalid, Reason, Refused, Undecided
 from controller.base.model.evidence import Claim
+from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusRequest, StatusResponses
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, VerificationResult, VerifiedPiece
@@ -29,6 +30,8 @@ from controller.verify import second_opinion
 from controller.verify.authorities.openpgp import OpenPgpAuthority
 
 FetchStatus = Callable[[Iterable[StatusRequest]], Awaitable[StatusResponses]]
+Verifications = dict[tuple[str, Digest, Hashable], asyncio.Task[VerificationResult]]
+"""The verifications that have begun, by the ID of the evidence, its subject, and the fingerprint of the authority."""
 
 
 class Passed(Struct, frozen=True):
@@ -45,10 +48,12 @@ async def evaluate(
     fetch: FetchStatus,
     *,
     needs_second_opinion: bool = False,
+    shared: Verifications | None = None,
 ) -> Passed:
     """Check that all requirements of all policies pass. The mode and the `match` of a policy are ignored.
 
     With `needs_second_opinion`, keyless evidence is accepted only if sigstore-python accepts it, too.
+    Artifacts with the same pieces, such as the files of a signed list, pass the same `shared` to verify each piece once.
 
     Raises:
         Invalid: The policies cannot apply to a file.
@@ -62,7 +67,8 @@ async def evaluate(
         if not policy.revoked.digests.isdisjoint(signed.digests):
             raise Refused(Code.REVOKED, f"policy {policy.id} revokes this artifact", found=str(signed.digests[0]))
 
-    verified_pieces = await _verify_pieces(signed, policies, now, fetch, needs_second_opinion=needs_second_opinion)
+    verify = partial(_verify_piece, now=now, fetch=fetch, needs_second_opinion=needs_second_opinion)
+    verified_pieces = await _verify_pieces(signed, policies, now, verify, {} if shared is None else shared)
     sha256, *further_digests = signed.digests
     findings = Findings(sha256, pieces=verified_pieces, aliases=tuple(further_digests), now=now)
     revoked = revoked_by(policies)
@@ -113,7 +119,11 @@ def _image_only_field(rule: Rule) -> str:
 
 
 async def _verify_pieces(
-    signed: SignedArtifact, policies: Sequence[CompiledPolicy], now: float, fetch: FetchStatus, *, needs_second_opinion: bool
+    signed: SignedArtifact,
+    policies: Sequence[CompiledPolicy],
+    now: float,
+    verify: Callable[[EvidenceVerifier, Piece], Coroutine[None, None, VerificationResult]],
+    shared: Verifications,
 ) -> tuple[VerifiedPiece, ...]:
     """Verify every piece with every authority."""
     # Equal authorities of several policies have the same fingerprint, and verify a piece only once.
@@ -122,17 +132,30 @@ async def _verify_pieces(
     for piece in signed.pieces:
         results = {}
         for fingerprint, verifier in verifiers.items():
-            results[fingerprint] = await _verify_piece(
-                verifier, piece, signed, now, fetch, needs_second_opinion=needs_second_opinion
+            key = piece.evidence.id, piece.subject, fingerprint
+            if key not in shared or _is_outdated(shared[key], now):
+                shared[key] = asyncio.create_task(verify(verifier, piece))
+            result = await shared[key]
+            results[fingerprint] = (
+                result if isinstance(result, Refused | Undecided) else _facts_about_artifact(result, piece, signed)
             )
         verified_pieces.append(VerifiedPiece(piece.evidence, results))
     return tuple(verified_pieces)
 
 
+def _is_outdated(verification: asyncio.Task[VerificationResult], now: float) -> bool:
+    """Whether a verification must be repeated: its result is unknown, or its facts have expired."""
+    if not verification.done():
+        return False
+    result = verification.result()
+    if isinstance(result, Refused | Undecided):
+        return isinstance(result, Undecided)
+    return any(fact.valid_until <= now for fact in result)
+
+
 async def _verify_piece(
     verifier: EvidenceVerifier,
     piece: Piece,
-    signed: SignedArtifact,
     now: float,
     fetch: FetchStatus,
     *,
@@ -148,11 +171,12 @@ async def _verify_piece(
             facts = await asyncio.to_thread(step)
             if needs_second_opinion:
                 facts = await asyncio.to_thread(second_opinion.add, piece.evidence, facts, required=True)
-            return _facts_about_artifact(facts, piece, signed)
         except NeedsStatus as needs:
             step = partial(needs.resume, await fetch(needs.requests))
         except (Refused, Undecided) as error:
             return error
+        else:
+            return facts
 
 
 def _facts_about_artifact(facts: Facts, piece: Piece, signed: SignedArtifact) -> VerificationResult:

@@ -11,6 +11,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.strict_json import decode64
 from controller.base.settings import Limits
 from controller.tools.artifacts import cms, openpgp, ssh
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.signed import Piece, no_signature_error
 
 _SIGNATURE_BEGIN: Final = re.compile(
@@ -67,8 +68,8 @@ def _read_signature(payload: bytes, signature: bytes, limits: Limits) -> list[Pi
     if signature.startswith(openpgp.BEGIN):
         return openpgp.detached(payload, signature)
     if signature.startswith(ssh.BEGIN):
-        return [ssh.read(payload, signature, namespace="git")]
+        return [ssh.read(Content.of(payload), signature, namespace="git")]
     if armor := _CMS_ARMOR.fullmatch(signature):
         base64_text = "".join(armor[1].decode().split())
-        return cms.detached(payload, decode64(base64_text, "X.509 signature"), limits)
+        return cms.detached(Content.of(payload), decode64(base64_text, "X.509 signature"), limits)
     raise Refused(Code.MALFORMED, "the signature has an unknown format", expected="OpenPGP, SSH or X.509")

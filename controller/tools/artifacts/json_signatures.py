@@ -14,14 +14,15 @@ from controller.base.model.evidence import Envelope, Evidence, Format, Material
 from controller.base.parsing.strict_json import decode64, object_member, optional_string_member, read_object, string_member
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.tools.artifacts.signed import ORIGIN, Piece, digests_of, wrap_signature
-from controller.verify.formats import bundle, dsse, statement, with_image_manifest
+from controller.tools.artifacts.content import Content
+from controller.tools.artifacts.signed import ORIGIN, Piece, with_content, wrap_signature
+from controller.verify.formats import bundle, dsse, statement
 
 _COSIGN_BUNDLE: Final = "cosign bundle"
 _CERTIFICATE: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 
 
-def read(content: bytes, raw: bytes, limits: Limits) -> Piece:
+def read(content: Content, raw: bytes, limits: Limits) -> Piece:
     """Read `raw`, a JSON document with a signature or an attestation. `content` is the signed file."""
     document = read_object(raw, "the signature", limit=limits.attestation_bytes)
     if "mediaType" in document:
@@ -43,7 +44,7 @@ def parse_bundle(raw: bytes, limits: Limits) -> Evidence:
     return bundle.parse(Attachment(ORIGIN, media_type="", artifact_type="", annotations={}, payload=raw), limits)
 
 
-def _read_cosign_bundle(content: bytes, document: Mapping[str, Any], limits: Limits) -> Piece:
+def _read_cosign_bundle(content: Content, document: Mapping[str, Any], limits: Limits) -> Piece:
     """Read the file of `cosign sign-blob --bundle` or `cosign attest-blob --bundle`.
 
     It is a `LocalSignedPayload` (cosign 2, pkg/cosign/fetch.go). `cert` is PEM, usually in base64. It may be a public key,
@@ -60,7 +61,7 @@ def _read_cosign_bundle(content: bytes, document: Mapping[str, Any], limits: Lim
     return wrap_signature(content, signature, material)
 
 
-def _read_bare_envelope(content: bytes, document: dict[str, Any], limits: Limits) -> Piece:
+def _read_bare_envelope(content: Content, document: dict[str, Any], limits: Limits) -> Piece:
     """Read a line of an `.intoto.jsonl`. A keyless signer puts its certificate into `signatures[0].cert`."""
     envelope = dsse.from_document(document, limits)
     field = "DSSE envelope.signatures[0]"
@@ -80,22 +81,20 @@ def _read_certificates(text: str, field: str) -> Material:
     return Material(certificate=blocks[0], chain=tuple(blocks[1:]))
 
 
-def _attestation_piece(content: bytes, envelope: Envelope, material: Material, limits: Limits) -> Piece:
+def _attestation_piece(content: Content, envelope: Envelope, material: Material, limits: Limits) -> Piece:
     claimed_type = dsse.claimed_predicate_type(envelope)
     evidence = Evidence.create(Format.COSIGN_ATTESTATION, ORIGIN, envelope, material, claimed_type=claimed_type)
     return _to_piece(content, evidence, limits)
 
 
-def _to_piece(content: bytes, evidence: Evidence, limits: Limits) -> Piece:
+def _to_piece(content: Content, evidence: Evidence, limits: Limits) -> Piece:
     """Return the evidence with the digest of `content` that it must be verified for.
 
     A statement may name the file by SHA-256 or SHA-512. If it names neither, SHA-256 is used, and the verification fails.
     """
-    sha256, sha512 = digests_of(content)
-    # A plain signature is over the file itself, so the verifier needs its bytes. The verifier was made for images,
-    # where the signed bytes are the manifest. So the file is passed in the place of an image manifest.
+    sha256, sha512 = content.digests
     if not isinstance(evidence.content, Envelope):
-        return Piece(with_image_manifest(evidence, content), sha256)
+        return Piece(with_content(evidence, content), sha256)
     subjects = statement.parse(evidence.content.payload, limits).subjects
     for digest in (sha256, sha512):
         if any(subject.is_about(digest) for subject in subjects):

@@ -22,6 +22,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.validity import Window
 from controller.base.parsing.strict_json import array_member, decode_member, object_member, optional_string_member
 from controller.base.settings import Limits
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.json_signatures import parse_bundle
 from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, wrap_signature
 from controller.verify import keys
@@ -89,7 +90,7 @@ def read_npm_evidence(document: Mapping[str, Any], package: str, sha512: Digest,
     base64_hash = base64.b64encode(bytes.fromhex(sha512.hex)).decode()
     message = f"{package}:sha512-{base64_hash}".encode()
     signatures = object_array(object_member(document, "dist", _NPM_DOCUMENT), "signatures", _NPM_DOCUMENT)
-    pieces = [wrap_signature(message, decode_member(entry, "sig", _NPM_DOCUMENT)) for entry in signatures]
+    pieces = [wrap_signature(Content.of(message), decode_member(entry, "sig", _NPM_DOCUMENT)) for entry in signatures]
     bundles = [entry.get("bundle") for entry in object_array(document, "attestations", _NPM_DOCUMENT)]
     if "mediaType" in document:  # the document is itself a bundle
         bundles = [document]

@@ -11,6 +11,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Reason, Refused
 from controller.base.model.evidence import Evidence, Format, Material, MessageSignature, Origin
 from controller.base.model.reference import Digest, Repository
+from controller.tools.artifacts.content import Content
 
 ORIGIN: Final = Origin(Repository("localhost", "artifact"), Digest.of(b""), "file")
 """Evidence must name the place in a registry that it came from. Files have none, and all use this placeholder."""
@@ -42,13 +43,8 @@ class SignedArtifact(Struct, frozen=True):
     pieces: tuple[Piece, ...]
 
 
-def digests_of(content: bytes) -> tuple[Digest, ...]:
-    """Return the digests by which a statement or a policy may name `content`."""
-    return Digest.of(content), Digest.of(content, "sha512")
-
-
 def wrap_signature(
-    message: bytes, signature: bytes, material: Material | None = None, *, by_file_tool: bool = False
+    message: Content, signature: bytes, material: Material | None = None, *, by_file_tool: bool = False
 ) -> Piece:
     """Wrap a raw signature over `message` as evidence for the authorities of keys, identities and certificates.
 
@@ -56,9 +52,19 @@ def wrap_signature(
     timestamps in BER.
     """
     # Only a Sigstore bundle states an algorithm and a digest.
-    content = MessageSignature(algorithm="", digest=b"", signature=signature, artifact=message, by_file_tool=by_file_tool)
+    content = message.added_to(MessageSignature(algorithm="", digest=b"", signature=signature, by_file_tool=by_file_tool))
     evidence = Evidence.create(Format.COSIGN_SIGNATURE, ORIGIN, content, material or Material())
-    return Piece(evidence, subject=Digest.of(message))
+    return Piece(evidence, subject=message.digests[0])
+
+
+def with_content(evidence: Evidence, content: Content) -> Evidence:
+    """Return the evidence of a bundle with what a plain signature needs of the signed file. An attestation needs nothing."""
+    if not isinstance(evidence.content, MessageSignature):
+        return evidence
+    signature = content.added_to(evidence.content)
+    return Evidence.create(
+        evidence.format, evidence.origin, signature, evidence.material, evidence.annotations, evidence.claimed_type
+    )
 
 
 def no_signature_error(artifact_name: str) -> Refused:

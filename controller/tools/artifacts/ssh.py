@@ -20,6 +20,7 @@ from controller.base.model.evidence import Material
 from controller.base.model.validity import Window
 from controller.base.parsing.strict_json import decode64
 from controller.base.structs import replace
+from controller.tools.artifacts.content import Content
 from controller.tools.artifacts.signed import Piece, wrap_signature
 from controller.verify import keys
 from controller.verify.keys import NamedKey
@@ -41,7 +42,7 @@ _CHANGED: Final = Reason(Code.SIGNATURE_INVALID, "the content has changed since 
 _KNOWN_OPTIONS: Final = frozenset({"cert-authority", "namespaces", "valid-after", "valid-before"})
 
 
-def read(content: bytes, armored: bytes, namespace: str) -> Piece:
+def read(content: Content, armored: bytes, namespace: str) -> Piece:
     """Read a signature over `content` for the purpose `namespace`, and return it as unverified evidence (a `Piece`).
 
     The caller verifies it with trusted keys. The key inside the signature is not trusted.
@@ -60,7 +61,7 @@ def read(content: bytes, armored: bytes, namespace: str) -> Piece:
         raise Refused(Code.MALFORMED, "the SSH signature has extra data or an unknown hash")
 
     # The key has signed the namespace, the empty reserved field, the hash algorithm and the hash of the content.
-    content_hash = hashlib.new(hash_name.decode(), content).digest()
+    content_hash = content.hash(hash_name.decode())
     signed_fields = (signed_namespace, b"", hash_name, content_hash)
     message = _MAGIC + b"".join(len(field).to_bytes(4) + field for field in signed_fields)
     # SSH writes the numbers r and s as two strings (RFC 5656 section 3.1.2). The verifier needs DER.
@@ -73,7 +74,7 @@ def read(content: bytes, armored: bytes, namespace: str) -> Piece:
         key_fields, _ = _read_strings(public_key, count=4 if is_ecdsa else 3)
         application = key_fields[-1]
         message = hashlib.sha256(application).digest() + flags_and_counter + hashlib.sha256(message).digest()
-    piece = wrap_signature(message, signature, Material(key_hint=_key_hint(public_key)))
+    piece = wrap_signature(Content.of(message), signature, Material(key_hint=_key_hint(public_key)))
     return replace(piece, is_ssh=True, hints=(_CHANGED,))
 
 

@@ -40,6 +40,15 @@ def test_a_tag_does_not_stand_in_for_a_branch_or_a_short_hash() -> None:
     assert commit_verdict("refs/tags/main") == "Pass"
 
 
+def test_a_signed_tag_does_not_pass_for_a_branch_of_its_name() -> None:
+    tool(COMMIT.replace("commit --allow-empty", "tag -s v2 -m release"))
+    assert outcome_of(f". --type git --tag v2 {TRUST}") == "Pass"
+    tool(f"{COMMIT} -m unsigned")
+    tool("git branch v2")  # `git clone --branch v2` takes this one
+    assert outcome_of(f". --type git --tag v2 {TRUST}") == "Ambiguous"
+    assert outcome_of(f". --type git --tag refs/tags/v2 {TRUST}") == "Pass"
+
+
 def test_an_unsigned_header_does_not_cut_off_the_parents() -> None:
     changed = tool("git cat-file commit HEAD").replace(b"\nparent ", b"\ngpgsig-sha256 x\nparent ")
     name = tool("git hash-object --literally -w -t commit --stdin", changed).decode().strip()

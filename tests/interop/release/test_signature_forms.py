@@ -9,6 +9,7 @@ from controller.base.parsing import der
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.tools.artifacts import cms
+from controller.tools.artifacts.content import Content
 from tests.interop.cosign import Cosign
 from tests.interop.release.programs import PUBLISHER, tool
 from tests.support.drivers.release import change, outcome_of, refusal_text
@@ -114,4 +115,4 @@ def test_the_signed_attributes_of_a_signature_are_no_signed_file() -> None:
     assert signature.attributes is not None
     never_signed = der.encode(der.SET, signature.attributes.content)
     with pytest.raises(Refused, match="signed attributes"):
-        replace(signature, attributes=None).to_piece(never_signed, cms.DATA, Limits())
+        replace(signature, attributes=None).to_piece(Content.of(never_signed), cms.DATA, Limits())

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from controller.base.errors import Clue, Code, Reason
+from controller.base.settings import Limits
 from controller.inspection.inputs.unread_policies import find_unread
 from controller.messages.remedies import remedy
 from tests.support.drivers.commandline import run
@@ -34,17 +35,17 @@ def test_a_policy_in_a_subfolder_is_reported(tmp_path: Path, nested: Path, outpu
 
 
 def test_a_named_policy_is_not_reported(tmp_path: Path, nested: Path) -> None:
-    assert find_unread([tmp_path, nested]) == find_unread([tmp_path, nested.parent]) == []
+    assert find_unread([tmp_path, nested], Limits()) == find_unread([tmp_path, nested.parent], Limits()) == []
     assert "do not apply" not in run("lint", tmp_path).err
 
 
-def test_hidden_folders_other_files_and_loops_are_skipped(tmp_path: Path, nested: Path) -> None:
+def test_versions_of_a_config_map_other_files_and_loops_are_skipped(tmp_path: Path, nested: Path) -> None:
     (tmp_path / "..data").mkdir()
     (tmp_path / "..data" / "p.yaml").write_bytes(nested.read_bytes())
     nested.with_name("pod.yaml").write_text("kind: Pod", encoding="utf-8")
     nested.with_name("up").symlink_to(tmp_path)
     nested.with_name("loop.yaml").symlink_to("loop.yaml")
-    assert find_unread([tmp_path]) == [nested]
+    assert [each.path for each in find_unread([tmp_path], Limits())] == [nested]
 
 
 @pytest.mark.parametrize(("unmatched", "code"), [("allow", 0), ("deny", 1)])

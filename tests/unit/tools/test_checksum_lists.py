@@ -6,14 +6,15 @@ import hashlib
 import pytest
 
 from controller.base.errors import Code, Refused
-from controller.tools.artifacts.checksums import HASHES, check_listed
+from controller.tools.artifacts.checksums import ChecksumList
+from controller.tools.artifacts.content import HASHES
 
 NAME = "main/a tool"
 SHA256, SHA384, SHA512, MD5 = (hashlib.new(name, b"original").hexdigest() for name in (*HASHES, "md5"))
 
 
 def check(text: str, content: bytes = b"original", name: str = NAME, encoding: str = "utf-8") -> None:
-    check_listed(text.encode(encoding), name, {each: hashlib.new(each, content).digest() for each in HASHES})
+    ChecksumList.parse(text.encode(encoding)).check(name, {each: hashlib.new(each, content).digest() for each in HASHES})
 
 
 @pytest.mark.parametrize(

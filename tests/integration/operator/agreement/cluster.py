@@ -67,6 +67,7 @@ class Cluster:
     ignored: list[Object] = field(default_factory=list)
     replaced: dict[str, str] = field(default_factory=dict)
     pod_patch: list[Object] = field(default_factory=list)
+    stored: list[Object] = field(default_factory=list)
     _builds: int = 0
 
     def push(self, name: str, *findings: str, is_signed: bool = True, places: tuple[str, str] | None = None) -> Image:
@@ -102,7 +103,7 @@ class Cluster:
             "expiresAt": format_time(until),
         }
         metadata = {"name": "postponed", "creationTimestamp": format_time(START - 3600)}
-        put(self.api, {"apiVersion": "sigward.dev/v1alpha1", "kind": "TrustException", "metadata": metadata, "spec": spec})
+        self._apply({"apiVersion": "sigward.dev/v1alpha1", "kind": "TrustException", "metadata": metadata, "spec": spec})
 
     def apply_policy(self) -> None:
         authorities = [
@@ -115,11 +116,16 @@ class Cluster:
             {"name": "scan", "platforms": "IndexOrEach", "onMissing": "Deny", "vulnerabilities": rule},
         ]
         match = {"images": [f"{self.registry.host}/**"], **self.match}
-        put(self.api, *map(named, self.forms), trust_root_of(PRIVATE))
+        self._apply(*map(named, self.forms), trust_root_of(PRIVATE))
         document = policy(match=match, authorities=authorities, require=require, **self.spec)
         (compiled,) = compile_policies([Document(trust_root_of(PRIVATE)), Document(document)], 1, Limits()).policies
         assert bool(compiled.invalid_reason) == ("unknown" in self.spec), "all would agree on refusing everything"
-        put(self.api, document)
+        self._apply(document)
+
+    def _apply(self, *documents: Object) -> None:
+        """Also keep the objects in `stored`, for the commands that read policies only from files."""
+        self.stored += copy.deepcopy(documents)
+        put(self.api, *documents)
 
     def objects(self, form: str, *, wanted: int = 1, present: int = 1) -> list[Object]:
         """Return a workload, the objects that it creates, and at last its Pod before any webhook."""

@@ -1,19 +1,20 @@
 """Compares what `status` and the other commands predict with what the webhook does."""
 
 import asyncio
-import json
 import time
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, TypeVar
 
 from controller.base.model.validity import format_time
 from tests.integration.operator.agreement.cluster import DATE
+from tests.integration.operator.agreement.commands import FROM_FILES, ON_MANIFESTS, ON_NAMES
 from tests.integration.operator.agreement.differences import ACCEPTED, Case
 from tests.integration.operator.agreement.installation import Installation
 from tests.support.builders.reviews import review
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.webhook_in_cluster import PATIENCE
 
+T = TypeVar("T")
 States = dict[str, str]
 
 
@@ -62,6 +63,9 @@ class Comparison:
         hidden = (refused & self._later) - announced(document) - in_doubt(document)
         return [*wrong, *(f"a failure hides the deadline of {form}" for form in hidden)]
 
+    def _usable(self, commands: dict[str, T]) -> list[tuple[str, T]]:
+        return [each for each in commands.items() if not (each[0] in FROM_FILES and "invalid policy" in self._situation)]
+
     async def check_status(self) -> None:
         """The operator writes its list a moment after a round, and evaluates idle workloads last."""
         give_up_at = time.monotonic() + PATIENCE
@@ -81,11 +85,16 @@ class Comparison:
         wrong = self._wrong_with_deadlines(
             "report", report, {each["namespace"] for each in report["workloads"] if each["state"] == "Refused"}
         )
-        running = (await self._site.command("verify", "--running", "-o", "json")).document
-        refused = {
-            each["object"]["namespace"] for each in running["workloads"] + running["idle"] if each["result"] != "Pass"
-        }
-        wrong += self._wrong("verify --running", states(refused, maybe=in_doubt(running)), states(self._refused))
+        for command in ("verify", "explain"):
+            running = (await self._site.command(command, "--running", "-o", "json")).document
+            refused = {
+                each["object"]["namespace"] for each in running["workloads"] + running["idle"] if each["result"] != "Pass"
+            }
+            wrong += self._wrong(f"{command} --running", states(refused, maybe=in_doubt(running)), states(self._refused))
+            for each in running["workloads"]:
+                dates = [image["deadline"]["at"] for image in each["images"] if image["deadline"]]
+                if each["object"]["namespace"] in self._later and dates and min(dates) != format_time(DATE):
+                    wrong.append(f"{command} --running gives {each['object']} the deadlines {dates}")
         assert not wrong, "\n".join(map(str, wrong))
 
     async def check_manifests(self) -> None:
@@ -97,8 +106,13 @@ class Comparison:
                 refused.add(form)
             if form == "job":  # the API server adds this label
                 del manifest["spec"]["template"]["metadata"]["labels"]["job-name"]
-        (site.folder / "all.yaml").write_text("\n---\n".join(map(json.dumps, manifests.values())), encoding="utf-8")
-        images = (await site.command("verify", "-f", site.folder / "all.yaml", "-o", "json")).document["images"]
-        assert not self._wrong(
-            "verify -f", states(each["object"]["namespace"] for each in images if each["verdict"] == "Deny"), states(refused)
-        )
+        for name, predict in self._usable(ON_MANIFESTS):
+            assert not self._wrong("verify -f", states(await predict(site, manifests)), states(refused)), name
+
+    async def check_names(self) -> None:
+        """A name alone stands for a Pod with this image, unless the verdict depends on more of the workload."""
+        if not (self._site.cluster.match.keys() & {"objectSelector"} or "object" in str(self._site.cluster.match)):
+            for name, is_refused in self._usable(ON_NAMES):
+                predicted = states(["bare"] if await is_refused(self._site, "bare") else [])
+                real = states(["bare"] if await self._site.refuses_plain_pod("bare") else [])
+                assert predicted == real, name

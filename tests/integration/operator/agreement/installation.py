@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import jsonpatch
 import pytest
 
 from controller.base.settings import Settings, parse
@@ -16,6 +17,7 @@ from controller.operator.process import OperatorProcess
 from controller.operator.reverification import idle_workloads, runner
 from tests.integration.operator.agreement.cluster import RESTING, Cluster
 from tests.integration.operator.agreement.situations import Situation
+from tests.support.builders.reviews import pod, review
 from tests.support.drivers.cluster import operating, put_installation
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import START
@@ -48,6 +50,12 @@ class Installation:
         """Return the forms whose next Pod the webhook refuses."""
         responses = {form: (await self.cluster.create_pod(webhook or self.webhook, form))[1] for form in self.cluster.forms}
         return {form for form, response in responses.items() if not response.allowed}
+
+    async def refuses_plain_pod(self, namespace: str) -> bool:
+        """Whether the webhook refuses a Pod that has only the image of the templates."""
+        plain = pod(self.cluster.app)
+        plain = jsonpatch.apply_patch(plain, (await self.webhook.mutate(review(plain, namespace=namespace))).patch)
+        return not (await self.webhook.validate(review(plain, namespace=namespace))).allowed
 
     async def refused_at(self, moment: float) -> set[str]:
         """Ask a new replica whose clock shows this time."""

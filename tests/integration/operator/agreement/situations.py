@@ -64,6 +64,11 @@ def _condition(expression: str, state: str, unmatched: str, cluster: Cluster) ->
     yield
 
 
+def _exempt_tag(cluster: Cluster) -> Iterator[None]:
+    _keep_tags(cluster, "unsafeKeepTag")
+    yield from _condition("!image.name.endsWith(':1')", "unsigned", "Allow", cluster)
+
+
 def _job_label(cluster: Cluster) -> Iterator[None]:
     cluster.match["objectSelector"] = {"matchExpressions": [{"key": "job-name", "operator": "Exists"}]}
     _push(cluster, "app", "unsigned")
@@ -113,6 +118,7 @@ SITUATIONS: Final[dict[str, Situation]] = {
     "only annotated objects": partial(_condition, _ANNOTATED, "aging", "Allow"),
     "no annotated objects": partial(_condition, f"!({_ANNOTATED})", "unsigned", "Allow"),
     "only pinned names": partial(_condition, "image.name.contains('@')", "unsigned", "Allow"),
+    "an exempt tag that pinning defeats": _exempt_tag,
     "only the Pods of Jobs": _job_label,
     **{
         f"passing scan at the {first}, failing one at the {second}": partial(_scans, (first, second))

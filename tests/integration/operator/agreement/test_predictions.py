@@ -5,7 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from controller.cli import COMMANDS
 from tests.integration.operator.agreement.cluster import DATE, FORMS, RESTING, WITHOUT_TEMPLATE, Cluster
+from tests.integration.operator.agreement.commands import ON_CLUSTERS, ON_MANIFESTS, ON_NAMES, WITHOUT_PREDICTION
 from tests.integration.operator.agreement.comparison import Comparison
 from tests.integration.operator.agreement.differences import ACCEPTED, PAGE
 from tests.integration.operator.agreement.installation import Installation, installed
@@ -49,6 +51,7 @@ async def test_predictions_agree_with_the_webhook(
         await today.check_commands()
         if forms != ("custom",):
             await today.check_manifests()
+            await today.check_names()
         await check_outage(site, situation)
 
         if later != refused:
@@ -61,6 +64,10 @@ async def test_predictions_agree_with_the_webhook(
             without_pods = Comparison(site, situation, later, later, has_lost_pod=True)
             await without_pods.check_status()
             await without_pods.check_commands()
+
+
+def test_every_command_is_compared_or_gives_no_verdict() -> None:
+    assert sorted([*{*ON_MANIFESTS, *ON_NAMES, *ON_CLUSTERS}, *WITHOUT_PREDICTION]) == sorted(COMMANDS)
 
 
 def test_the_manual_has_each_accepted_difference() -> None:
