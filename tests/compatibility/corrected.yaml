@@ -462,3 +462,17 @@
   test: tests/attacks/test_statement_for_one_architecture.py::test_arm_without_a_variant_is_v7
 - reason: verify --running listed no deadline if all workloads were idle. The exit status is 0 instead of 2.
   test: tests/integration/cli/test_running.py::test_a_deadline_is_listed_if_nothing_runs
+- reason: test, record and batch passed workloads whose Pods the webhook refuses. The verdict is Deny instead of Allow or Warn.
+  test: tests/integration/operator/agreement/test_predictions.py::test_predictions_agree_with_the_webhook
+- reason: Commands passed although they skipped a policy that could change the result. The exit status is 3 instead of 0.
+  test: tests/integration/cli/test_unread_policies.py::test_each_command_is_undecided_beside_an_unread_revocation
+- reason: Hidden policy files, other extensions and the resources of a Kustomization were skipped silently. The exit status is 3 instead of 0.
+  test: tests/integration/cli/test_unread_policies.py::test_each_reason_to_skip_a_file
+- reason: lint skipped hidden and linked policy files silently. The exit status is 3 instead of 0.
+  test: tests/integration/cli/test_unread_policies.py::test_lint_names_what_it_skips
+- reason: A signed Git tag passed although a branch had the same name. The exit status is 1 instead of 0.
+  test: tests/interop/release/test_reused_signatures.py::test_a_signed_tag_does_not_pass_for_a_branch_of_its_name
+- reason: An imported exemption for a tag admitted a Deployment whose pinned Pods were refused. The import leaves it out.
+  test: tests/integration/tools/test_import_and_pinning.py::test_a_deployment_and_its_pod_get_the_same_verdict
+- reason: In Audit mode, verify --running passed workloads that Enforce pins and then refuses. The exit status is 1 instead of 0.
+  test: tests/integration/operator/agreement/test_exempt_tag.py::test_audit_mode_predicts_the_refusals_of_enforce_mode

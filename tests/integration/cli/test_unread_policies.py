@@ -81,7 +81,8 @@ async def project(images: ImageBuilder, signer: Signer, tmp_path: Path, monkeypa
 async def test_each_command_is_undecided_beside_an_unread_revocation(project: Project, command: str) -> None:
     if command == "test":
         assert (await project.run("record", "--test=web.test.yaml")).code == 0
-    assert (await project.run(command, *(["-o", "first"] if command == "record" else []))).code == 0
+    before = await project.run(command, *(["-o", "first"] if command == "record" else []))
+    assert before.code == (1 if command == "prune" else 0)  # the image has no scan
     write("policies/revoked/leak.yaml", REVOCATION)
     ran = await project.run(command)
     shown = " ".join((ran.out + ran.err).replace("│", "").split())
@@ -172,7 +173,7 @@ async def test_files_without_another_policy_change_nothing(project: Project) -> 
 
 async def test_a_policy_for_other_images_matters_only_for_files(project: Project) -> None:
     write("policies/a/other.yaml", requirement(images=["other.example/**"]))
-    assert [(await project.run(command)).code for command in ("verify", "tree", "prune", "verify-file")] == [0, 0, 0, 3]
+    assert [(await project.run(command)).code for command in ("verify", "tree", "prune", "verify-file")] == [0, 0, 1, 3]
 
 
 async def test_a_refusal_of_a_file_stays_a_refusal(project: Project) -> None:

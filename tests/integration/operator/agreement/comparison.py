@@ -111,8 +111,8 @@ class Comparison:
 
     async def check_names(self) -> None:
         """A name alone stands for a Pod with this image, unless the verdict depends on more of the workload."""
-        if not (self._site.cluster.match.keys() & {"objectSelector"} or "object" in str(self._site.cluster.match)):
-            for name, is_refused in self._usable(ON_NAMES):
-                predicted = states(["bare"] if await is_refused(self._site, "bare") else [])
-                real = states(["bare"] if await self._site.refuses_plain_pod("bare") else [])
-                assert predicted == real, name
+        site, namespace = self._site, self._site.cluster.forms[0]
+        if "object" not in str(site.cluster.match):
+            real = await site.refuses_plain_pod(namespace)
+            predicted = {name: await is_refused(site, namespace) for name, is_refused in self._usable(ON_NAMES)}
+            assert predicted == dict.fromkeys(predicted, real)
