@@ -115,4 +115,4 @@ class Comparison:
         if "object" not in str(site.cluster.match):
             real = await site.refuses_plain_pod(namespace)
             predicted = {name: await is_refused(site, namespace) for name, is_refused in self._usable(ON_NAMES)}
-            assert predicted == dict.fromkeys(predicted, real)
+            assert predicted == dict.fromkeys(predicted, real), (predicted, real)

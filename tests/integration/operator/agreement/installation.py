@@ -17,7 +17,7 @@ from controller.operator.process import OperatorProcess
 from controller.operator.reverification import idle_workloads, runner
 from tests.integration.operator.agreement.cluster import RESTING, Cluster
 from tests.integration.operator.agreement.situations import Situation
-from tests.support.builders.reviews import pod, review
+from tests.support.builders.reviews import pod_spec, review, workload
 from tests.support.drivers.cluster import operating, put_installation
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import START
@@ -53,7 +53,7 @@ class Installation:
 
     async def refuses_plain_pod(self, namespace: str) -> bool:
         """Whether the webhook refuses a Pod that has only the image of the templates."""
-        plain = pod(self.cluster.app)
+        plain = workload("Pod", pod_spec(self.cluster.app), namespace=namespace)
         plain = jsonpatch.apply_patch(plain, (await self.webhook.mutate(review(plain, namespace=namespace))).patch)
         return not (await self.webhook.validate(review(plain, namespace=namespace))).allowed
 
