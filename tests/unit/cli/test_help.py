@@ -136,8 +136,9 @@ class TestLintReadsFolders:
         for name in ("prod/p.yaml", "staging/p.yaml"):
             save(tmp_path / name, CORP)
         save(tmp_path / "prod/kustomization.yaml", {"resources": ["p.yaml"]})
-        save(tmp_path / ".hidden/p.yaml", {**CORP, "spec": {}})
         assert run("lint", tmp_path, "--strict").code == 0
+        save(tmp_path / ".hidden/p.yaml", {**CORP, "spec": {}})
+        assert run("lint", tmp_path, "--strict").code == 3
         save(tmp_path / "prod/copy.yaml", CORP)
         assert "occurs twice" in run("lint", tmp_path).err
 
