@@ -110,9 +110,9 @@ class Comparison:
             assert not self._wrong("verify -f", states(await predict(site, manifests)), states(refused)), name
 
     async def check_names(self) -> None:
-        """A name alone stands for a Pod with this image, unless the verdict depends on more of the workload."""
+        """A name alone stands for a workload with this image, unless the verdict depends on more of the workload."""
         site, namespace = self._site, self._site.cluster.forms[0]
         if "object" not in str(site.cluster.match):
-            real = await site.refuses_plain_pod(namespace)
+            real = await site.refuses_plain_workload(namespace)
             predicted = {name: await is_refused(site, namespace) for name, is_refused in self._usable(ON_NAMES)}
             assert predicted == dict.fromkeys(predicted, real), (predicted, real)

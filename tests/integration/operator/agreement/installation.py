@@ -51,8 +51,11 @@ class Installation:
         responses = {form: (await self.cluster.create_pod(webhook or self.webhook, form))[1] for form in self.cluster.forms}
         return {form for form, response in responses.items() if not response.allowed}
 
-    async def refuses_plain_pod(self, namespace: str) -> bool:
-        """Whether the webhook refuses a Pod that has only the image of the templates."""
+    async def refuses_plain_workload(self, namespace: str) -> bool:
+        """Whether the webhook refuses a Deployment or a Pod that has only the image of the templates."""
+        deployment = workload("Deployment", pod_spec(self.cluster.app), namespace=namespace)
+        if not (await self.webhook.validate(review(deployment, namespace=namespace))).allowed:
+            return True
         plain = workload("Pod", pod_spec(self.cluster.app), namespace=namespace)
         plain = jsonpatch.apply_patch(plain, (await self.webhook.mutate(review(plain, namespace=namespace))).patch)
         return not (await self.webhook.validate(review(plain, namespace=namespace))).allowed
