@@ -13,7 +13,8 @@ from typing import Final
 from controller.base.errors import Code, Invalid, Refused, Undecided
 from controller.base.settings import Limits
 from controller.tools.artifacts import git
-from controller.tools.artifacts.signed import SignedArtifact, digests_of, no_signature_error
+from controller.tools.artifacts.content import Content
+from controller.tools.artifacts.signed import SignedArtifact, no_signature_error
 
 _HASHES: Final = {40: "sha1", 64: "sha256"}
 """The hash algorithm of a repository, by the number of hex digits in an object ID."""
@@ -22,6 +23,7 @@ _HEADER_WORDS: Final = 3
 
 def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> SignedArtifact:
     """Read the object that `tag` names, or `commit` if `tag` is empty. `timeout` is in seconds."""
+    is_short_tag = bool(tag) and not tag.startswith("refs/tags/")
     tag = tag.removeprefix("refs/tags/")
     # `REV^{commit}` is git's syntax for the commit that a revision leads to.
     revision = f"refs/tags/{tag}" if tag else f"{commit}^{{commit}}"
@@ -33,6 +35,8 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     header = _cat_file(path, "--batch-check", revision, timeout).split()
     if len(header) != _HEADER_WORDS:
         raise Refused(Code.NOT_FOUND, f"the repository has no {'tag' if tag else 'commit'} {tag or commit}")
+    if is_short_tag:  # only the short name makes git warn about a branch of the same name
+        _cat_file(path, "--batch-check", tag, timeout)
     object_id, kind, size = header
     # A lightweight tag points directly at a commit. It has no object of its own that could hold a signature.
     if tag and kind != b"tag":
@@ -48,7 +52,7 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     if hashlib.new(hash_name, b"%s %d\0%s" % (kind, len(raw), raw)).hexdigest() != object_id.decode():
         raise Refused(Code.DIGEST_MISMATCH, "the git object does not have the hash in its name")
     signatures = git.tag(raw, tag, limits) if tag else git.commit(raw, hash_name, limits)
-    return SignedArtifact(digests_of(raw), tuple(signatures))
+    return SignedArtifact(Content.of(raw).digests, tuple(signatures))
 
 
 def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
@@ -72,7 +76,7 @@ def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
         raise Invalid(Code.INVALID_FILE, f"the repository {path} cannot be read", found=found)
     # A tag and a branch may have the same name. We would then verify the tag, but `git checkout` would use the branch.
     if b" is ambiguous" in process.stderr:
-        expected = "a full hash, or a full name such as refs/heads/main"
+        expected = "a full hash, or a full name such as refs/tags/v1 or refs/heads/main"
         raise Refused(Code.AMBIGUOUS, "several references or objects have this name", expected=expected)
     return process.stdout
 
