@@ -221,7 +221,7 @@ def _with_refresh_delay(cause: Cause, accepting: _AcceptingAuthorities) -> Cause
     for check in cause.result.checks:
         is_by_unknown_key = check.reason and check.reason.code is Code.WRONG_KEY and not check.names_revoked_key
         if is_by_unknown_key and check.evidence not in accepting and (name := rotating_keys.get(check.authority)):
-            remark = f"a new version of {name} can take up to kms.refresh to be trusted"
+            remark = f"a new version of {name} can take up to kms.refresh to be trusted, and a retired one is not trusted"
             return replace(cause, reason=cause.reason.noting(Clue.REMARK, remark))
     return cause
 

@@ -79,7 +79,7 @@ def test_an_entry_for_one_version_overrides_all_versions_in_any_order(form: str)
         ("hashivault://release/2", UNFETCHED, ENDED, ["Allow", "Deny KeyUnavailable", "Allow"]),
         ("hashivault://release/2", UNFETCHED, {"notAfter": "2100-01-01T00:00:00Z"}, ["Allow"] * 3),
         ("hashivault://release/2", DisabledKey(), {}, ["Allow", "Deny WrongKey", "Allow"]),
-        ("hashivault://release", UNFETCHED, ENDED, ["Allow", "Allow", "Deny KeyUnavailable"]),
+        ("hashivault://release", UNFETCHED, ENDED, ["Deny InvalidPolicy"] * 3),
         ("hashivault://other/2", UNFETCHED, ENDED, ["Allow"] * 3),
     ],
     ids=["ended", "not yet ended", "disabled first", "newest", "another key"],

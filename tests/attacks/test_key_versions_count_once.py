@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from controller.base.errors import Code, Reason
-from controller.base.model.kms import join_versions
+from controller.base.model.kms import DisabledKey, join_versions
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.api.files import Document
 from controller.policy.compile.kms import kms_documents
@@ -160,3 +160,17 @@ async def test_a_user_does_not_approve_with_their_second_key_and_another_version
     assert "missing another person" in await release.unsigned()
     release.approve("bob")
     await release.signed()
+
+
+@pytest.mark.parametrize("answer", [DisabledKey(), Reason(Code.KEY_UNAVAILABLE, "not fetched yet")])
+async def test_a_requester_does_not_approve_after_retiring_their_listed_version(answer: DisabledKey | Reason) -> None:
+    async with FaultyRegistry() as registry:
+        release, own = Release(registry), "hashivault://release/1"
+        compile_alone = release.cluster.compile
+        release.cluster.compile = lambda documents: compile_alone([*documents, *vault_listing(2, **{own: answer})])
+        alice, team, _ = release.spec["authorities"]
+        alice["keys"], team["keys"] = [{"kms": own}], [ALL, *team["keys"]]
+        await release.request("alice")
+        approve(release, 2)
+        release.approve("carol")
+        await release.unsigned()

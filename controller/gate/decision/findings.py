@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from controller.base.errors import Clue, Code, DecidingClue, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.document_places import UnusedDocument
-from controller.base.model.evidence import Claim, Evidence
+from controller.base.model.evidence import Claim, Evidence, Format
 from controller.base.model.locations import Location
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Agreement, DistrustedSigner, EvidenceVerifier, Opinion, Verified
@@ -53,6 +53,18 @@ class VerifiedPiece(Struct, frozen=True):
         """
         results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
         return any(not isinstance(result, Refused) or result.predicate_type is not None for result in results)
+
+    def gap_of_untried_keys(self, verifiers: Iterable[EvidenceVerifier]) -> Gap | None:
+        """Return a gap if the piece may be an attestation, and a limit has ended the search for its signer."""
+        results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
+        refusals = [result for result in results if isinstance(result, Refused)]
+        has_signer = any(isinstance(each, tuple) for each in results) or any(
+            each.predicate_type is not None for each in refusals
+        )
+        at_limit = next((each for each in refusals if each.reason.code is Code.LIMIT_EXCEEDED), None)
+        if has_signer or at_limit is None or self.evidence.format is Format.COSIGN_SIGNATURE:
+            return None
+        return Gap(self.evidence.origin, at_limit.reason, is_final=True, hides_attestations=True)
 
     def lacks_payload(self, verifiers: Iterable[EvidenceVerifier]) -> bool:
         """Whether one of these authorities cannot verify the piece: its payload was dropped, and no source has resent it."""
@@ -165,6 +177,8 @@ class Findings(Struct, frozen=True):
                     pieces.setdefault(piece.evidence.id, piece)
             if is_own:
                 gaps += evidence.gaps
+                if policy.rotating_keys:  # rotations alone can move a failing document's key beyond `limits.verifications`
+                    gaps += tuple(filter(None, (piece.gap_of_untried_keys(policy.verifiers) for piece in evidence.pieces)))
                 unreadable += evidence.unreadable
                 unused_documents = evidence.unused_documents + unused_documents
         platforms = [

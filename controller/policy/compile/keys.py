@@ -65,6 +65,7 @@ def compile_keys(
     Return None if the policy is wrong. `context.problems` then contains the reason.
     """
     written = [_read_entry(key, f"{field}.keys[{index}]", context) for index, key in enumerate(authority.keys or ())]
+    _refuse_moving_time_limits(written, field, context)
     entries = _with_versions([entry for entry in written if entry], context.limits)
     readable_keys: list[NamedKey] = []
     unavailable_verifiers: list[UnavailableAuthority] = []  # one for every key that could not be read
@@ -79,7 +80,7 @@ def compile_keys(
         else:
             disabled_uris.append(str(entry.kms))
 
-    role = authority.role or ""
+    role, vault_keys = authority.role or "", frozenset(name.key for name in vault_names([authority]))
     # If several keys are unavailable, users see only one reason. A missing permission comes first, because it tells
     # `--print-exception` that the cluster may know more than the command.
     first_unavailable = max(unavailable_verifiers, key=lambda each: is_forbidden(each.undecided().reason), default=None)
@@ -91,12 +92,19 @@ def compile_keys(
         verifier = keyed if first_unavailable is None else IncompleteAuthority(keyed, first_unavailable)
         # A signature that a key verifies never causes a warning, and the key alone identifies its signer.
         return CompiledAuthority(
-            verifier, role, may_warn=False, signers_are_keys=True, signer_kind=SignerKind.KEY, rotating_key=rotating_key
+            verifier,
+            role,
+            may_warn=False,
+            signers_are_keys=True,
+            signer_kind=SignerKind.KEY,
+            rotating_key=rotating_key,
+            vault_keys=vault_keys,
         )
     if first_unavailable is not None:
-        return CompiledAuthority(first_unavailable, role)
+        return CompiledAuthority(first_unavailable, role, vault_keys=vault_keys)
     if disabled_uris:
-        return CompiledAuthority(DisabledAuthority(authority.name, disabled_uris), role, signer_kind=SignerKind.KEY)
+        disabled = DisabledAuthority(authority.name, disabled_uris)
+        return CompiledAuthority(disabled, role, signer_kind=SignerKind.KEY, vault_keys=vault_keys)
     # The caller drops an authority that is None. Make sure that the policy is then invalid.
     if not context.problems:
         context.problems.add(field, "has no key")
@@ -132,6 +140,18 @@ def _read_kms_key(name: KmsKeyName, context: AuthorityContext) -> keys.PublicKey
     return _parse_external_key(answer.encode(), context.limits)
 
 
+def _refuse_moving_time_limits(entries: Sequence[_Entry | None], field: str, context: AuthorityContext) -> None:
+    """Refuse a time limit for the newest version beside `/*`. The next rotation would lift it from that version."""
+    in_vault = [
+        (index, each.kms, each.window) for index, each in enumerate(entries) if each and each.kms and each.kms.is_in_vault
+    ]
+    rotating = {name.key for _, name, _ in in_vault if name.has_all_versions}
+    for index, name, window in in_vault:
+        if not name.version and window != ALWAYS and name.key in rotating:
+            message = "has a time limit beside the entry for all versions, but names another version after each rotation"
+            context.problems.add(f"{field}.keys[{index}].kms", message, expected=f"{name}/VERSION", found=name.uri)
+
+
 def _with_versions(entries: Sequence[_Entry], limits: Limits) -> list[_Entry]:
     """Replace each entry with `/*` by its versions, and return the entries in the order in which their keys are tried.
 
@@ -155,7 +175,11 @@ def _versions(entry: _Entry, pems: Mapping[int, str], singles: Sequence[_Entry],
     """Yield the versions of an entry with `/*`, the newest first. An entry in `singles` overrides it for one version."""
     for single in singles:
         # Nothing tells which key a missing Secret had. Its deletion must not lift the `notAfter` of a version.
-        if single.kms is None and isinstance(single.content, Reason) and single.window != ALWAYS:
+        # The same holds for a second name with `/*` that is not fetched yet.
+        may_limit_versions = single.kms is None or (
+            single.kms.has_all_versions and entry.kms and single.kms.key == entry.kms.key
+        )
+        if may_limit_versions and isinstance(single.content, Reason) and single.window != ALWAYS:
             return
     # Of several entries for one key, the first one applies, as it does without `/*`.
     by_key = {each.content: each for each in reversed(singles) if isinstance(each.content, keys.PublicKey)}

@@ -57,6 +57,7 @@ class CompiledAuthority(Struct, frozen=True):
         is_github_workflow: Whether it trusts an identity of GitHub Actions, for advice.
         identities: The subjects of the keyless identities that it trusts, as the policy writes them, for advice.
         rotating_key: Its first name with `/*`, such as `hashivault://KEY/*`, for advice; empty if it has none.
+        vault_keys: The keys in Vault of which it names any version, even one that is retired or not fetched yet.
         is_requester: Whether it belongs to the requester of a SigningRequest, so that no message asks for its signature.
     """
 
@@ -71,6 +72,7 @@ class CompiledAuthority(Struct, frozen=True):
     is_github_workflow: bool = False
     identities: tuple[str, ...] = ()
     rotating_key: str = ""
+    vault_keys: frozenset[str] = frozenset()
     is_requester: bool = False
 
 

@@ -132,7 +132,8 @@ def many_versions_warnings(spec: Spec, compiled: Sequence[CompiledAuthority], li
         if work >= _WARNED_SHARE * limits.verifications:
             why = (
                 f"trying all versions of the key takes {work} of {limits.verifications} verifications, and beyond that, "
-                "images of the oldest versions are refused: raise min_decryption_version in Vault, or limits.verifications"
+                "images with evidence by an old version or an unknown signer can be refused: "
+                "raise min_decryption_version in Vault, or limits.verifications"
             )
             yield PolicyWarning(MANY_VERSIONS, why, f"spec.authorities[{index}]", ", ".join(uris))
 

@@ -110,6 +110,10 @@ def lists_signer(policy: CompiledPolicy, verifier: EvidenceVerifier, fact: Verif
     listed_keys = [trusted.sha256 for trusted in verifier.trusted] if isinstance(verifier, HasTrustedKeys) else []
     if names_of(listed_keys) & names_of({fact.signer.key, *fact.signer.other_keys}):
         return True
+    # The authority's own version may be retired, so that it has no key to compare.
+    vault_keys = {key for each in policy.authorities if each.verifier.name == verifier.name for key in each.vault_keys}
+    if any(name.key in vault_keys for name in policy.rotating_keys.get(f"key:sha256:{fact.signer.key}", ())):
+        return True
     return isinstance(verifier, _RecognizesSigners) and verifier.recognizes_signer(fact)
 
 

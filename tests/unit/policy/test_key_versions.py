@@ -34,7 +34,7 @@ from tests.support.builders.signers import known_key
 from tests.support.signers.keys import signing_key
 
 ALL = {"kms": ALL_VERSIONS}
-DELAY = f"a new version of {ALL_VERSIONS} can take up to kms.refresh to be trusted"
+DELAY = f"a new version of {ALL_VERSIONS} can take up to kms.refresh to be trusted, and a retired one is not trusted"
 
 
 def trusting(*keys: dict[str, Any], **fields: Any) -> Document:

@@ -1,0 +1,61 @@
+"""A rotation, or a name that cannot be fetched, makes Sigward overlook what counts against one version."""
+
+import pytest
+
+from controller.base.errors import Code, Reason
+from controller.base.settings import Limits
+from controller.gate.decision.report import Verdict
+from controller.policy.api.files import Document
+from controller.policy.api.predicate_types import CYCLONEDX
+from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.signer import Signer
+from tests.support.builders.evidence import signature
+from tests.support.builders.key_versions import ALL_VERSIONS, vault_listing, version
+from tests.support.builders.node_sboms import syft_cyclonedx
+from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
+from tests.support.drivers.gates import policy
+from tests.support.scenes.deadlines import World
+from tests.support.servers.registry import FaultyRegistry
+
+ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
+
+
+@pytest.mark.parametrize(
+    ("limit", "failing_by", "has_clean", "expected"),
+    [
+        (10, 1, True, Code.LIMIT_EXCEEDED),
+        (10, 1, False, Code.LIMIT_EXCEEDED),
+        (100, 1, True, Code.PACKAGE_DENIED),
+        (10, None, True, None),
+    ],
+)
+async def test_a_failing_sbom_by_a_version_beyond_the_limit_is_not_overlooked(
+    limit: int, failing_by: int | None, expected: Code | None, *, has_clean: bool
+) -> None:
+    async with FaultyRegistry() as registry:
+        world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=limit))
+        signer = Signer(registry)
+        signer.sign(world.image, version(20))
+        for number, package in ((failing_by, "event-stream@3.3.6"), (has_clean and 20, "koa@2.0.0")):
+            if number:
+                signer.attest(world.image, version(number), predicate_type=CYCLONEDX, predicate=syft_cyclonedx(package))
+        sbom = {"select": "All", "packages": {"deny": ["pkg:npm/event-stream"]}}
+        require = [{"name": "signed", "signature": {}}, {"name": "sbom", "sbom": sbom}]
+        document = policy(authorities=[{"name": "release", "keys": [ALL]}], require=require)
+        world.documents += [Document(document), *vault_listing(*range(1, 21))]
+        report = await world.report()
+    assert (report.verdict, reason_codes(report)) == ((Verdict.DENY, {expected}) if expected else (Verdict.ALLOW, set()))
+
+
+def test_a_time_limit_that_the_next_rotation_would_lift_is_invalid() -> None:
+    written = policy_document(spec({"name": "a", "keys": [ALL, {"kms": "hashivault://release", **ENDED}]}))
+    report = verdict([written, *vault_listing(1, 2, 3)], signature(version(2)))
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.INVALID_POLICY})
+
+
+def test_a_name_that_is_not_fetched_yet_keeps_its_time_limit() -> None:
+    other = "openbao://release/*"
+    written = policy_document(spec({"name": "a", "keys": [{"kms": other, **ENDED}, ALL]}))
+    listing = vault_listing(1, 2, **{other: Reason(Code.KEY_UNAVAILABLE, "not fetched yet")})
+    report = verdict([written, *listing], signature(version(1)))
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.KEY_UNAVAILABLE})
