@@ -1,4 +1,4 @@
-"""Print how a replica's CPU time grows. The exit status is 1 if a cost grows faster than the work."""
+"""Print how the CPU time of replicas and commands grows. The exit status is 1 if a cost grows faster than the work."""
 
 import argparse
 import asyncio
@@ -9,7 +9,7 @@ from typing import Final
 
 from bench import replicas
 from bench.cluster import Cluster, avoid_own_pauses, running_cluster
-from bench.growth import drain, sizes
+from bench.growth import drain, pairs, sizes
 from bench.table import Row, print_table
 
 _PARTS: Final[dict[str, tuple[Callable[[Cluster, Sequence[int]], AsyncIterator[Row]], Sequence[int]]]] = {
@@ -18,6 +18,10 @@ _PARTS: Final[dict[str, tuple[Callable[[Cluster, Sequence[int]], AsyncIterator[R
     "namespaces": (sizes.namespaces, (5, 50, 500, 5000)),
     "containers": (sizes.containers, (1, 4, 16, 64, 256)),
     "signatures": (sizes.signatures, (1, 4, 16, 64, 256)),
+    "exceptions": (sizes.exceptions, (10, 256, 1024)),
+    "verify": (pairs.verify, (10, 100, 1000)),
+    "prune": (pairs.prune, (10, 100, 1000)),
+    "jobs": (pairs.jobs, (10, 200, 2000)),
     "drain": (drain.drain, (10, 100, 1000)),
     "replicas": (lambda _cluster, _sizes: replicas.rows(), ()),
     "images": (sizes.images, (10, 100, 1000, 10_000, 100_000)),

@@ -16,6 +16,7 @@ class Curve:
     what: str
     proportional: bool = False
     costs: dict[int, float] = field(default_factory=dict)
+    tolerance: float = TOLERANCE
 
     def add(self, size: int, seconds: float) -> None:
         self.costs[size] = seconds * 1000
@@ -31,5 +32,5 @@ class Curve:
         value = f"{' / '.join(f'{cost:.2f}' if cost < 10 else f'{cost:.0f}' for cost in self.costs.values())} ms"
         if len(self.costs) < 2:
             return Row(what, value, "", None)
-        budget = f"<= {TOLERANCE:g} x {'linear' if self.proportional else 'constant'}"
-        return Row(what, f"{value}: {self.steepness:.1f} x", budget, self.steepness <= TOLERANCE)
+        budget = f"<= {self.tolerance:g} x {'linear' if self.proportional else 'constant'}"
+        return Row(what, f"{value}: {self.steepness:.1f} x", budget, self.steepness <= self.tolerance)

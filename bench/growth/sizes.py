@@ -15,11 +15,14 @@ from bench.growth.curve import Curve
 from bench.processes import Server, resident
 from bench.table import Row
 from controller.tools.demo.signing_keys import SigningKey
+from tests.support.builders.policies import exception
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import named, put
 
 _ROUNDS: Final = 5
 _AT_ONCE: Final = 8
+_WITH_EXCEPTIONS: Final = 1.5
+"""The budget for an admission that no exception concerns, as a multiple of its cost without exceptions."""
 _READY_POLICIES: Final = 'sigward_policies{state="ready"}'
 _FULL_MEMORY: Final = 512
 """MiB, as docs/guides/operations/sizing.md states for 100,000 images."""
@@ -102,6 +105,29 @@ async def namespaces(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Ro
             warm.add(size, await _median(client, itertools.cycle(pods), max(300, size // _ROUNDS)))
     for curve in (cold, warm, change):
         yield curve.row()
+
+
+async def exceptions(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:
+    """Add exceptions for other digests, with the repositories and the namespace of the Pods. Compare with none."""
+    cold, warm = (
+        Curve(f"{what}; exceptions:", tolerance=_WITH_EXCEPTIONS) for what in ("Pod with 3 new images", "warm Pod")
+    )
+    host = cluster.registry.host
+    async with cluster.replica() as client:
+        await _admit(client, itertools.islice(_new_pods(cluster, 3), 40))  # the first requests of a process cost more
+        for before, size in itertools.pairwise((0, 0, *sizes)):
+            for number in range(before, size):
+                images = [f"{host}/shop/app{number % 100}", f"{host}/shop/**"]
+                match = {"images": images, "namespaces": ["shop"], "digests": [f"sha256:{number:064x}"]}
+                put(cluster.api, dict(exception(f"postponed-{number}", ends=86400 + number, match=match).value))
+            # Once a later change of a policy is in force, the replica has settled.
+            await asyncio.sleep(1)
+            await _change(cluster, client.server)
+            pods = _new_pods(cluster, 3)
+            cold.add(size, await _median(client, pods, 16))
+            warm.add(size, await _median(client, itertools.repeat(next(pods)), 300))
+    yield cold.row()
+    yield warm.row()
 
 
 async def containers(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:

@@ -533,3 +533,8 @@ class Undecided(SigwardError):  # noqa: N818 - reads better without the suffix "
     def __init__(self, code: Code, message: str, *, source: str = "", expected: str = "", found: str = "") -> None:
         self.source = source
         super().__init__(code, message, expected=expected, found=found)
+
+
+def over_fixed_limit(message: str, *, expected: str = "", found: str = "") -> Refused:
+    """Return the error for input beyond a limit that is a constant, so that nobody is advised to raise it."""
+    return Refused(Code.LIMIT_EXCEEDED, message, expected=expected, found=found).noting(Remedy.STAY_WITHIN_FIXED_LIMIT)

@@ -62,6 +62,7 @@ class Remedy(Enum):
     IGNORE_UNFIXED = auto()
     IGNORE_OR_FILTER_UNFIXED = auto()
     UNWRAP_DOCUMENT = auto()
+    STAY_WITHIN_FIXED_LIMIT = auto()
     DROP_UNVERSIONED = auto()
     # Licenses. An exemption needs a package URL, so each cause has another step for components without one.
     ALLOW_OR_EXEMPT = auto()

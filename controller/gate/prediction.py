@@ -62,7 +62,7 @@ class Predictor(Struct, frozen=True):
             return False
         candidates = self.gate.candidates(subject, self.snapshot)
         # An invalid policy resolves no tag, so an exception for a digest applies only to the pinned name.
-        excepts_digests = any(each.digests for each in self.snapshot.exceptions)
+        excepts_digests = self.snapshot.exception_index.lists_digests
         return any(
             excepts_digests if each.invalid_reason else each.scope.conditions and reads_pinned_name(each)
             for each in candidates

@@ -136,4 +136,4 @@ def test_an_exception_matches_either_name(host: str, *, applies: bool) -> None:
     document = exception(match={"images": [f"{host}/shop/**"], "namespaces": ["shop"]})
     current = snapshot_of(policy_document(spec(match={"images": ["origin.example/**"]})), document)
     now = current.exceptions[0].since
-    assert bool(match_policies(current, SHOP, COPY, now, BOTH_NAMES.second_name).exceptions) is applies
+    assert match_policies(current, SHOP, COPY, now, BOTH_NAMES.second_name).exceptions.any_in_force is applies

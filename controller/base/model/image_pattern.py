@@ -1,7 +1,8 @@
 """Image patterns, which select the repositories that a policy matches, and the explanation of a wrong pattern."""
 
 import re
-from typing import Final
+from collections.abc import Hashable, Iterable
+from typing import Final, Generic, TypeVar
 
 import re2
 
@@ -20,6 +21,8 @@ _MAX_WILDCARDS: Final = 16
 _PATTERN_SYNTAX: Final = re.compile(r"[a-z0-9*\[\]:._-]+(?:/[a-z0-9*._-]+)+", re.ASCII)
 _SYNTAX_HELP: Final = "'*/**' matches every image; otherwise write registry/path with '*' and '**', without tag and digest"
 _WILDCARD_EXPRESSIONS: Final = {"**": ".*", "*": "[^/]*"}
+
+T = TypeVar("T", bound=Hashable)
 
 
 class ImagePattern:
@@ -62,6 +65,24 @@ class ImagePattern:
 
     def __hash__(self) -> int:
         return hash(self.text)
+
+
+class PatternIndex(Generic[T]):
+    """Finds items by the text before the first `*` of their patterns. Use it instead of trying thousands of patterns."""
+
+    def __init__(self, items: Iterable[tuple[T, Iterable[ImagePattern] | None]]) -> None:
+        """Index each item under its patterns. None stands for every repository."""
+        self._by_prefix: dict[str, list[T]] = {}
+        for item, patterns in items:
+            for prefix in {""} if patterns is None else {pattern.text.partition("*")[0] for pattern in patterns}:
+                self._by_prefix.setdefault(prefix, []).append(item)
+        self._prefix_lengths = set(map(len, self._by_prefix))
+
+    def candidates(self, repository: Repository) -> set[T]:
+        """Return the items whose patterns may match. The caller must still try their patterns."""
+        name = f"{repository.registry}/{repository.path}"
+        # Cut the name to each length that a prefix has, and look that up.
+        return {item for length in self._prefix_lengths for item in self._by_prefix.get(name[:length], ())}
 
 
 def _to_expression(tail: str) -> str:

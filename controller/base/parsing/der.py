@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Refused, over_fixed_limit
 
 BOOLEAN: Final = 0x01
 INTEGER: Final = 0x02
@@ -208,7 +208,7 @@ class Reader:
         elements: list[Element] = []
         while self.has_more:
             if len(elements) == limit:
-                raise Refused(Code.LIMIT_EXCEEDED, f"{self.what} has too many elements", expected=f"at most {limit}")
+                raise over_fixed_limit(f"{self.what} has too many elements", expected=f"at most {limit}")
             elements.append(self.take(tag))
         return tuple(elements)
 

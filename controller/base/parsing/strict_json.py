@@ -13,12 +13,13 @@ import json
 import math
 import re
 from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 import pybase64
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Refused, over_fixed_limit
 
 MAX_DEPTH: Final = 64
 """Levels of nesting; an image manifest needs five, an SBOM about ten."""
@@ -106,8 +107,8 @@ def optional_string_member(document: Mapping[str, Any], name: str, what: str) ->
     return "" if document.get(name) is None else string_member(document, name, what)
 
 
-def array_member(document: Mapping[str, Any], name: str, what: str, *, limit: int) -> list[Any]:
-    """Return the array `name`, or an empty list if it is missing or null.
+def array_member(document: Mapping[str, Any], name: str, what: str, *, limit: int, is_fixed: bool = False) -> list[Any]:
+    """Return the array `name`, or an empty list if it is missing or null. `is_fixed` says that `limit` is not a setting.
 
     Raises:
         Refused: `Malformed` if it has another type, `LimitExceeded` if it has more than `limit` items.
@@ -118,9 +119,8 @@ def array_member(document: Mapping[str, Any], name: str, what: str, *, limit: in
     if not isinstance(value, list):
         raise Refused(Code.MALFORMED, f"{what}.{name} must be an array", found=json_type(value))
     if len(value) > limit:
-        raise Refused(
-            Code.LIMIT_EXCEEDED, f"{what}.{name} is too long", expected=f"at most {limit} items", found=str(len(value))
-        )
+        error = over_fixed_limit if is_fixed else partial(Refused, Code.LIMIT_EXCEEDED)
+        raise error(f"{what}.{name} is too long", expected=f"at most {limit} items", found=str(len(value)))
     return value
 
 
@@ -311,7 +311,7 @@ def check_depth(raw: bytes, what: str, max_depth: int) -> None:
     for byte in braces:
         depth += 1 if byte in b"{" else -1
         if depth > max_depth:
-            raise Refused(Code.LIMIT_EXCEEDED, f"{what} is nested too deeply", expected=f"at most {max_depth} levels")
+            raise over_fixed_limit(f"{what} is nested too deeply", expected=f"at most {max_depth} levels")
 
 
 def _brackets_outside_strings(raw: bytes) -> bytes:

@@ -74,7 +74,8 @@ class EvidenceLimits(SettingsPart):
     evidence_bytes_per_image: int = Field(
         default=64 * MIB,
         description=(
-            "Total size of the evidence read from a listing in a round. No share of `payloadBytesInFlight` is smaller."
+            "Total size of the evidence read from a listing in a round. No share of `payloadBytesInFlight` is smaller. "
+            "Unless set, it rises to `attestationBytes`, as far as a `payloadBytesInFlight` that you have set allows."
         ),
     )
     annotation_bytes: int = Field(

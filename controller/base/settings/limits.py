@@ -38,6 +38,22 @@ class Limits(ClusterLimits, PolicyLimits, EvidenceLimits, RequestLimits):  # pyd
         return self
 
     @model_validator(mode="after")
+    def _follow_attestation_bytes(self) -> Self:
+        """Raise the sizes that an attestation must also fit into, unless they are set. No default is lowered."""
+        is_payload_set = "payload_bytes_in_flight" in self.model_fields_set
+        if "evidence_bytes_per_image" not in self.model_fields_set:
+            needed = self.attestation_bytes
+            if is_payload_set:  # it bounds the memory, so it stays valid and keeps its effect
+                needed = min(needed, self.payload_bytes_in_flight // _IMAGES_AT_ONCE)
+            self._raise_to("evidence_bytes_per_image", needed)
+        if not is_payload_set:
+            self._raise_to("payload_bytes_in_flight", _IMAGES_AT_ONCE * self.evidence_bytes_per_image)
+        return self
+
+    def _raise_to(self, name: str, minimum: int) -> None:
+        object.__setattr__(self, name, max(getattr(self, name), minimum))  # the model is frozen
+
+    @model_validator(mode="after")
     def _check_payload_bytes(self) -> Self:
         """Leave space for several images with the largest possible evidence at the same time.
 

@@ -54,7 +54,7 @@ class PolicyLimits(SettingsPart):
     )
     trust_roots: int = Field(default=100, description="TrustRoots in the cluster. Additional ones are invalid.")
     advisory_feeds: int = Field(default=8, description="AdvisoryFeeds in the cluster. Additional ones are invalid.")
-    exceptions: int = Field(default=256, description="Unexpired TrustExceptions in the cluster. Another one is refused.")
+    exceptions: int = Field(default=1024, description="Unexpired TrustExceptions in the cluster. Another one is refused.")
     exception_lifetime: Seconds = Field(
         default=168 * 3600.0,
         description="Time from the creation of a TrustException to its `expiresAt`. One with a later time has no effect.",

@@ -126,7 +126,8 @@ class RequestLimits(SettingsPart):
     payload_bytes_in_flight: int = Field(
         default=256 * MIB,
         description=(
-            "Total size of the payloads that lookups hold; at least four times `evidenceBytesPerImage`. Others wait."
+            "Total size of the payloads that lookups hold. Others wait. It must be at least four times "
+            "`evidenceBytesPerImage`, and unless set, it rises to that size."
         ),
     )
 

@@ -21,7 +21,7 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.errors import Code, Invalid
-from controller.base.model.reference import Reference
+from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.evaluation import running
@@ -48,7 +48,7 @@ from controller.output.text import branch, group, summary
 from controller.output.tree import TerminalStyle, draw
 from controller.output.waiting import waiting_notice
 from controller.policy.api.files import SUFFIXES
-from controller.policy.compile.compiled import Snapshot, TrustException
+from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.warnings import disabled_key_notes
 
 if TYPE_CHECKING:
@@ -261,22 +261,23 @@ def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot, se
     """Print a note for exceptions that have no effect: they are invalid, have expired, or need a namespace."""
     for name, reason in policies.void_exceptions(time.time()):
         note(f"exception {name} is invalid and has no effect: {reason}")
+    index = policies.exception_index
+    matching = set(index.members(index.naming(_repositories(subjects, settings))))
+    without_namespace = _repositories([each for each in subjects if not each.workload.namespace], settings)
+    matching_without_namespace = set(index.members(index.naming(without_namespace)))
     for exception in policies.exceptions:
-        matching_subjects = list(_subjects_matching(exception, subjects, settings))
-        if matching_subjects and time.time() >= exception.until:
+        if exception in matching and time.time() >= exception.until:
             note(f"exception {exception.name} expired at {format_expiry(exception)} and has no effect")
-        elif exception.namespaces is not None and any(not subject.workload.namespace for subject in matching_subjects):
+        elif exception.namespaces is not None and exception in matching_without_namespace:
             namespaces = ", ".join(sorted(exception.namespaces)[:_MAX_LISTED_NAMESPACES])
             note(f"exception {exception.name} applies only to namespace {namespaces}: add -n")
 
 
-def _subjects_matching(exception: TrustException, subjects: Sequence[Subject], settings: Settings) -> Iterator[Subject]:
-    """Yield the subjects with an image that the exception names, in any namespace."""
+def _repositories(subjects: Sequence[Subject], settings: Settings) -> Iterator[Repository]:
+    """Yield the repositories by which exceptions match these images."""
     for subject in subjects:
         with contextlib.suppress(Invalid):  # the evaluation reports an invalid image name
-            repositories = settings.matched_repositories(Reference.parse(subject.image))
-            if any(pattern.matches(repository) for pattern in exception.images for repository in repositories):
-                yield subject
+            yield from settings.matched_repositories(Reference.parse(subject.image))
 
 
 def _describe_registries(subjects: Sequence[Subject]) -> str:

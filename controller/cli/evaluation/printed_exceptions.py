@@ -23,6 +23,7 @@ import re
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from controller.base.errors import API_SERVER, Code, Invalid, Trait, Undecided
@@ -154,58 +155,72 @@ def _print_exceptions(
     request, now = evaluation.request, time.time()
     period = _Period(now, arguments.duration)
     reports, unread = evaluation.reports, evaluation.shown_left_out
-    violating = [report for report in denied if _distrusted_violations(report)]
-    eligible = [report for report in denied if report not in violating]
+    eligible = [report for report in denied if not _distrusted_violations(report)]
     evaluation, tried = _evaluate_with_exceptions(evaluation, eligible, arguments, now)
     admitted: list[Report] = []
     postponed: list[_Postponement] = []
     notes: list[str] = []
-    for before, after in zip(reports, evaluation.reports, strict=True):
-        image = before.container_image.image
+    for before, after, tried_for_image in zip(reports, evaluation.reports, tried, strict=True):
+        image, is_admitted = before.container_image.image, False
         notes += _unused_exception(before, request)
-        if before in violating:
-            notes += [f"no exception is printed for {image}: {describe(cause)}" for cause in _distrusted_violations(before)]
+        if before.enforced is Verdict.DENY and (violations := _distrusted_violations(before)):
+            notes += [f"no exception is printed for {image}: {describe(cause)}" for cause in violations]
         elif (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
             notes += _why_still_refused(after)
         elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
             admitted.append(before)
+            is_admitted = True
             cautions = _cautions(before, after, request.settings, request.policies)
             notes += [f"{image}: {text}" for text in (*cautions, *_unread(before, request.policies, unread_mirrors))]
         if before.forecast.deadline:
-            averted = [each for each in tried if each.report is before and _is_averted(each.deadline, after)]
+            averted = [each for each in tried_for_image if _is_averted(each.deadline, after)]
             postponed += averted
             notes += _deadline_notes(before, after, averted, period, request)
             notes += [f"{image}: {text}" for text in _unread_postponed(averted, request.policies, unread_mirrors)]
-        elif before in admitted and (remaining := after.forecast.deadline) and period.covers(remaining):
+        elif is_admitted and (remaining := after.forecast.deadline) and period.covers(remaining):
             notes.append(f"{image} is admitted with the exception. {_remaining(remaining, [_APPLY_AND_REPEAT])}")
     if not denied and not notes:
         notes.append("no image is refused, so no exception is needed")
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, postponed, request.policies)]:
         print(as_yaml(*needed), end="")
+        notes += _limit_note(len(needed), request, now)
     for text in dict.fromkeys([*notes, *left_out.lines(unread)]):
         note(text)
     evaluation.print_notes()
-    return exit_codes.REFUSED if violating else evaluation.document().exit_code
+    return exit_codes.REFUSED if len(eligible) < len(denied) else evaluation.document().exit_code
+
+
+def _limit_note(printed: int, inventory: Inventory, now: float) -> Iterator[str]:
+    """Warn if the printed exceptions would fill the cluster. They are counted as the webhook counts them."""
+    snapshot, limit = inventory.policies, inventory.settings.limits.exceptions
+    existing = sum(now < each.until for each in (*snapshot.exceptions, *snapshot.surplus_exceptions))
+    if existing + printed >= limit:
+        yield (
+            f"the unexpired exceptions ({existing}) and the printed ones ({printed}) reach limits.exceptions ({limit}). "
+            "The cluster refuses every exception beyond this limit, even in an emergency, so ask the platform team to "
+            "raise it before you apply these"
+        )
 
 
 def _unused_exception(report: Report, inventory: Inventory) -> Iterator[str]:
     """Say if the report relies on an exception for a digest, although the Pods keep their tag."""
     keeps_tag = _is_named_by_tag(report) and (report.tag_kept_by or not inventory.settings.mutate)
     may_need_one = not report.passed or report.forecast.deadline
-    if keeps_tag and may_need_one and any(report.digest in (each.digests or ()) for each in inventory.policies.exceptions):
+    if keeps_tag and may_need_one and inventory.policies.exception_index.listing(report.digest):
         image = report.container_image.image
         yield f"{image}: its existing exception, and all results here, hold only with @{report.digest} in the workload"
 
 
 def _evaluate_with_exceptions(
     evaluation: evaluate.EvaluatedRequest, denied: Sequence[Report], arguments: argparse.Namespace, now: float
-) -> tuple[evaluate.EvaluatedRequest, list[_Postponement]]:
-    """Add exceptions for the `denied` images and for deadlines. Return the last evaluation, and these deadlines."""
+) -> tuple[evaluate.EvaluatedRequest, list[list[_Postponement]]]:
+    """Add exceptions for the `denied` images and for deadlines. Return the last evaluation, and each image's deadlines."""
     request, reports, period = evaluation.request, evaluation.reports, _Period(now, arguments.duration)
-    tried: list[_Postponement] = []
+    tried: list[list[_Postponement]] = [[] for _ in reports]
 
     def evaluate_again() -> evaluate.EvaluatedRequest:
-        documents = [_document(spec, arguments, now) for spec in _narrowest_specs(denied, tried, request.policies)]
+        specs = _narrowest_specs(denied, chain.from_iterable(tried), request.policies)
+        documents = [_document(spec, arguments, now) for spec in specs]
         compiled = [compile_exception(Document(each, "command line"), request.settings.limits, now) for each in documents]
         policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
         return evaluate.evaluate_again(replace(request, policies=policies), arguments)
@@ -213,7 +228,8 @@ def _evaluate_with_exceptions(
     if denied:
         evaluation = evaluate_again()
     while more := list(_next_postponements(reports, evaluation.reports, tried, period, request)):
-        tried += more
+        for position, postponement in more:
+            tried[position].append(postponement)
         evaluation = evaluate_again()
     return evaluation, tried
 
@@ -221,19 +237,19 @@ def _evaluate_with_exceptions(
 def _next_postponements(
     reports: Sequence[Report],
     latest: Sequence[Report],
-    tried: Sequence[_Postponement],
+    tried: Sequence[Sequence[_Postponement]],
     period: _Period,
     inventory: Inventory,
-) -> Iterator[_Postponement]:
-    """Yield the deadlines that remain with the exceptions so far, and that need another requirement to be waived."""
-    for before, after in zip(reports, latest, strict=True):
+) -> Iterator[tuple[int, _Postponement]]:
+    """Yield the remaining deadlines that need another requirement to be waived, each with the position of its image."""
+    for position, (before, after) in enumerate(zip(reports, latest, strict=True)):
         deadline = after.forecast.deadline
         if not before.forecast.deadline or not deadline or not period.covers(deadline) or period.repeats(deadline):
             continue
-        earlier = [each.deadline for each in tried if each.report is before and each.deadline.policy == deadline.policy]
+        earlier = [each.deadline for each in tried[position] if each.deadline.policy == deadline.policy]
         is_new = set(deadline.waivable) - {name for each in earlier for name in each.waivable}
         if is_new and not any(_obstacles(before, deadline, inventory)):
-            yield _Postponement(before, deadline)
+            yield position, _Postponement(before, deadline)
 
 
 def _is_averted(deadline: Deadline, after: Report) -> bool:

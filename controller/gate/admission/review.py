@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Code, Invalid, over_fixed_limit
 from controller.base.model.reference import Digest
 from controller.base.parsing.strict_json import json_type, read_json
 from controller.base.settings import Limits
@@ -175,7 +175,7 @@ def _check_duplicate_names(raw: bytes, header: ReviewHeader, limits: Limits) -> 
     try:
         encoded = _ENCODER.encode(header.document)
     except RecursionError:
-        raise Refused(Code.LIMIT_EXCEEDED, f"{_KIND} is nested too deeply") from None
+        raise over_fixed_limit(f"{_KIND} is nested too deeply") from None
     if _is_free_of_duplicates(raw, encoded):
         return
     # The exact but slow check: this parser raises for a duplicate name, and its result is not needed. `fold_names=False`

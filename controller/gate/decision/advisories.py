@@ -146,7 +146,8 @@ def _with_way_out(problem: Reason, scan: Verified) -> Reason:
     problem = problem.noting(Clue.REMARK, f"{_MAY_BE_EXPLOITED}, and without a proven time no other scan replaces it")
     if scan.holder:  # it is a part of a signed index or manifest, and cannot be deleted alone
         return problem
-    remedy = Remedy.RAISE_LIMIT_OR_DELETE_SCAN if problem.code is Code.LIMIT_EXCEEDED else Remedy.DELETE_SCAN
+    can_be_raised = problem.code is Code.LIMIT_EXCEEDED and not problem.has(Remedy.STAY_WITHIN_FIXED_LIMIT)
+    remedy = Remedy.RAISE_LIMIT_OR_DELETE_SCAN if can_be_raised else Remedy.DELETE_SCAN
     return problem.noting(remedy, registry_name(scan.origin, scan, after_a_change=True))
 
 

@@ -8,7 +8,6 @@ ordered: IGNORE < AUDIT < WARN < DENY.
 from collections.abc import Collection, Iterable
 
 from controller.base.errors import Code
-from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.decision.report import PolicyResult, RequirementResult
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
@@ -16,14 +15,18 @@ from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledAllowUnsigned
 
 
-def exceptions_for_digest(exceptions: Iterable[TrustException], digest: Digest | None) -> list[TrustException]:
-    """Return the exceptions that cover the digest of an image, which is None if it is unknown.
+def last_to_expire(exceptions: Iterable[TrustException], policy: CompiledPolicy) -> list[TrustException]:
+    """Return the exceptions whose expiry can change the effect of a policy. Others expire while one of these still applies.
 
-    Only the requested digest is compared. The digest of a platform does not cover its index, which may list any other image.
-    Exceptions for every digest come first, so that a Pod needs a digest in its name only if no such exception covers it.
+    These are the last one for each requirement, and for the policy as a whole. Exceptions for certain digests are compared
+    only with each other, because they do not admit a Pod that keeps its tag.
     """
-    covering = [exception for exception in exceptions if exception.digests is None or digest in exception.digests]
-    return sorted(covering, key=lambda exception: exception.digests is not None)
+    latest_first = sorted(exceptions, key=lambda each: -each.until)
+    for_every_digest = [each for each in latest_first if each.digests is None]
+    for_listed_digests = [each for each in latest_first if each.digests is not None]
+    waivable = [names_of_all_requirements(policy), *([requirement.name] for requirement in policy.requirements)]
+    found = (_find_exception(group, policy, names) for group in (for_every_digest, for_listed_digests) for names in waivable)
+    return list(dict.fromkeys(filter(None, found)))
 
 
 def apply_exceptions(

@@ -17,13 +17,15 @@ from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Invalid, Reason
+from controller.base.model.image_pattern import PatternIndex
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits, SecondName
 from controller.base.structs import replace
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.match_conditions import NAME_LABEL, MatchConditions
 from controller.policy.api.field_types import Mode
-from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot, TrustException
+from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
+from controller.policy.compile.exception_index import MatchedExceptions
 
 
 class MatchedPolicies(Struct, frozen=True):
@@ -34,24 +36,21 @@ class MatchedPolicies(Struct, frozen=True):
         failed: The policies that fail without evaluation, with the reason.
         is_covered: Whether a cluster policy certainly matches and requires something. If not, the setting `unmatchedImages`
             applies in addition. So a policy that only revokes, or that might not match, does not admit an unmatched image.
-        exceptions: The TrustExceptions for this repository and namespace that are in force. Their digests are compared
-            later, when the image's digest is known.
+        exceptions: The TrustExceptions for this repository and namespace, also expired ones, which a denial mentions.
         uncertain: The policies that apply because it is unknown whether they match, with the reason. Each of them is also in
             `evaluated` or `failed`.
         labels: The labels of the Pod that object selectors have read. A denial suggests a command with these labels, which
             reproduces the result.
         now: The time of the selection (POSIX seconds), for the age of feeds.
-        expired_exceptions: Like `exceptions`, but expired. A denial mentions them.
     """
 
     evaluated: tuple[CompiledPolicy, ...] = ()
     failed: tuple[tuple[CompiledPolicy, Reason], ...] = ()
     is_covered: bool = False
-    exceptions: tuple[TrustException, ...] = ()
+    exceptions: MatchedExceptions = MatchedExceptions()
     uncertain: tuple[tuple[CompiledPolicy, Reason], ...] = ()
     labels: tuple[tuple[str, str], ...] = ()
     now: float = 0.0
-    expired_exceptions: tuple[TrustException, ...] = ()
 
     @property
     def all(self) -> tuple[CompiledPolicy, ...]:
@@ -93,14 +92,13 @@ class MatchedPolicies(Struct, frozen=True):
         """The part of the cache key of an image's report that identifies these policies.
 
         An ID names one policy within a snapshot, but its mode may differ by namespace. `request_cache_key` stands for the
-        values of the request that the policy's expressions read. When an exception expires, it leaves `exceptions` and the
-        key changes. So a cached report that relied on the exception is not found again.
+        values of the request that the policy's expressions read. When an exception expires, the key changes. So a cached
+        report that relied on the exception is not found again.
         """
         evaluated = tuple((policy.id, policy.mode, policy.request_cache_key) for policy in self.evaluated)
         failed = tuple((policy.id, policy.mode, reason) for policy, reason in self.failed)
         uncertain = tuple((policy.id, reason) for policy, reason in self.uncertain)
-        exceptions = tuple(exception.name for exception in self.exceptions + self.expired_exceptions)
-        return evaluated, failed, uncertain, exceptions, len(self.exceptions), self.labels, self.is_covered
+        return evaluated, failed, uncertain, self.exceptions.key, self.labels, self.is_covered
 
 
 class _LabelIndex:
@@ -218,11 +216,7 @@ class PolicyIndex:
                 self._namespaced.setdefault(policy.scope.namespace, []).append(policy)
         # The positions of the policies in each group, by the group's ID, which is the position of its first policy.
         self._groups = {positions[0]: positions for positions in groups.values()}
-        self._by_prefix: dict[str, list[int]] = {}
-        for group_id in self._groups:
-            for prefix in _pattern_prefixes(policies[group_id]):
-                self._by_prefix.setdefault(prefix, []).append(group_id)
-        self._prefix_lengths = set(map(len, self._by_prefix))
+        self._patterns = PatternIndex((group_id, policies[group_id].scope.images) for group_id in self._groups)
 
     def match(self, image: str, namespace: str) -> tuple[Reference, Candidates]:
         """Parse an image name, and return the policies of the cluster and the namespace whose image patterns match.
@@ -252,11 +246,7 @@ class PolicyIndex:
 
     def _matching_groups(self, repository: Repository) -> list[int]:
         """Return the IDs of the groups whose patterns match a repository."""
-        name = f"{repository.registry}/{repository.path}"
-        # Cut the name to each length that a prefix has, and look that up. Only the groups found need a full match.
-        possible_groups = {
-            group_id for length in self._prefix_lengths for group_id in self._by_prefix.get(name[:length], ())
-        }
+        possible_groups = self._patterns.candidates(repository)
         return [group_id for group_id in possible_groups if self._policies[group_id].scope.matches(repository)]
 
     def has_match(self, image: str, namespace: str) -> bool:
@@ -266,13 +256,6 @@ class PolicyIndex:
         except Invalid:
             return False
         return bool(candidates)
-
-
-def _pattern_prefixes(policy: CompiledPolicy) -> set[str]:
-    """Return the prefixes of a policy's image patterns: `ghcr.io/acme/` for `ghcr.io/acme/*`."""
-    if policy.scope.images is None:
-        return {""}  # the policy matches all images
-    return {pattern.text.partition("*")[0] for pattern in policy.scope.images}
 
 
 class PolicySelector:
@@ -340,13 +323,11 @@ class PolicySelector:
         is_covered = is_covered or (bool(uncertain) and self._is_usually_covered(candidates, image, reference))
         # A key is revoked for `*/**`. That alone must not cause a lookup of every image in every registry.
         has_effect = is_covered or uncertain or any(each.would_pin or not each.only_revokes_signers for each in matched)
-        exceptions, expired_exceptions = self._exceptions(reference, candidates.second_name)
         return MatchedPolicies(
             tuple(evaluated) if has_effect else (),
             tuple(failed),
             is_covered=is_covered,
-            exceptions=exceptions,
-            expired_exceptions=expired_exceptions,
+            exceptions=self._exceptions(reference, candidates.second_name),
             uncertain=tuple(uncertain),
             labels=tuple(sorted(set(labels))),
             now=self._now or 0.0,
@@ -412,20 +393,13 @@ class PolicySelector:
             return selector.matches({NAME_LABEL: workload.namespace})
         return None
 
-    def _exceptions(
-        self, reference: Reference, second_name: Reference | None
-    ) -> tuple[tuple[TrustException, ...], tuple[TrustException, ...]]:
-        """Return the exceptions for any name of an image: those in force, and the expired ones. Both need the time."""
-        now, namespace = self._now, self.workload.namespace
-        if now is None or not self._snapshot.exceptions:
-            return (), ()
+    def _exceptions(self, reference: Reference, second_name: Reference | None) -> MatchedExceptions:
+        """Return the exceptions for any name of an image; none if the time is unknown."""
+        if self._now is None or not self._snapshot.exceptions:
+            return MatchedExceptions()
+        index = self._snapshot.exception_index
         repositories = [name.repository for name in (reference, second_name) if name]
-        begun = [
-            exception
-            for exception in self._snapshot.exceptions
-            if exception.since <= now and any(exception.matches(repository, namespace) for repository in repositories)
-        ]
-        return tuple(each for each in begun if now < each.until), tuple(each for each in begun if each.until <= now)
+        return MatchedExceptions(index, index.match(repositories, self.workload.namespace), self._now)
 
 
 def _unknown_namespace_reason(namespace: str) -> Reason:

@@ -17,7 +17,7 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.remedy import Remedy
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
-from controller.gate.decision.exceptions import apply_exceptions, exceptions_for_digest
+from controller.gate.decision.exceptions import apply_exceptions
 from controller.gate.decision.feed_state import apply_feed_states
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
@@ -70,21 +70,15 @@ class Decision:
             if not policy.is_cluster and policy.mode is Mode.ENFORCE and not policy.invalid_reason
         )
 
-    @property
-    def exceptions(self) -> Sequence[TrustException]:
-        """The exceptions in force for the image's repository and namespace."""
-        return self._policies.exceptions
+    def exceptions_for(self, digest: Digest | None) -> list[TrustException]:
+        """Return the exceptions that cover the image, also expired ones. `digest` is None if its tag is not resolved."""
+        return self._policies.exceptions.for_digest(self._reference.digest or digest)
 
     def at(self, time: float, renewed_feeds: Container[str]) -> "Decision":
         """Return the decision of a later time (POSIX seconds), for a forecast. The named feeds do not become stale."""
-        # As in `deny_excepted_tag`.
-        usable = [each for each in self.exceptions if each.digests is None or not self._image.keeps_tag]
-        policies = replace(
-            self._policies,
-            now=time,
-            exceptions=tuple(each for each in usable if time < each.until),
-            expired_exceptions=tuple(each for each in usable if each.until <= time),
-        )
+        exceptions = self._policies.exceptions
+        usable = exceptions.without_digests() if self._image.keeps_tag else exceptions  # as in `deny_excepted_tag`
+        policies = replace(self._policies, now=time, exceptions=usable)
         later = Decision(self._image, self._reference, policies, self._unmatched)
         later._renewed_feeds = renewed_feeds
         return later
@@ -128,13 +122,13 @@ class Decision:
             now = findings.now if findings else self._policies.now
             result = apply_feed_states(result, policy, now, self._renewed_feeds)
         result = _add_policy_details(result, policy, self._policies)
-        if not self._policies.exceptions and not self._policies.expired_exceptions:
+        if Effect.DENY not in {result.effect, result.enforced} or not (exceptions := self.exceptions_for(digest)):
             return result
-        exceptions = exceptions_for_digest(self._policies.exceptions, self._reference.digest or digest)
+        in_force = [each for each in exceptions if self._policies.now < each.until]
         # TrustExceptions turn denials into warnings, but not for an image that might be revoked.
         might_be_revoked = _might_be_revoked(policy, digest, findings, manifest_error)
-        result = apply_exceptions(result, policy, exceptions, might_be_revoked=might_be_revoked)
-        expired = exceptions_for_digest(self._policies.expired_exceptions, self._reference.digest or digest)
+        result = apply_exceptions(result, policy, in_force, might_be_revoked=might_be_revoked)
+        expired = [each for each in exceptions if each.until <= self._policies.now]
         for exception in sorted(expired, key=lambda each: -each.until):
             if exception in apply_exceptions(result, policy, [exception], might_be_revoked=might_be_revoked).exceptions:
                 return replace(result, expired_exception=exception)

@@ -18,6 +18,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Reason, Refused, Trait, Undecided
 from controller.base.model.reference import Digest
 from controller.gate.decision.aging import MOMENT
+from controller.gate.decision.exceptions import last_to_expire
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.report import Deadline, DeadlineCause, Forecast, Outcome, PolicyResult
 from controller.gate.decision.verdict import Decision
@@ -53,13 +54,14 @@ class Search(Struct, frozen=True):
     warn_before: float
 
     def of_policy(
-        self, policy: CompiledPolicy, result: PolicyResult, findings: Findings | None, decide: Decide
+        self, policy: CompiledPolicy, result: PolicyResult, digest: Digest | None, findings: Findings | None, decide: Decide
     ) -> PolicyForecast:
-        """Return the forecast for a policy that admits the image with this result and these findings."""
+        """Return the forecast for a policy that admits the image with this result, digest and these findings."""
         if not result.can_deny:
             return PolicyForecast(Forecast())
         now = self.now
-        future = [end for end in list_ends(policy, findings, self.decision.exceptions) if now <= end.at < math.inf]
+        exceptions = last_to_expire(self.decision.exceptions_for(digest), policy)
+        future = [end for end in list_ends(policy, findings, exceptions) if now <= end.at < math.inf]
         changes = (time for end in future for time in (end.at - self.warn_before, end.overdue_from) if time > now)
         forecast = partial(Forecast, changes_at=min(changes, default=math.inf))
 
@@ -84,7 +86,7 @@ class Search(Struct, frozen=True):
             def decide(decision: Decision, _: Findings | None) -> PolicyResult:
                 return decision.of_unread(policy, digest, error)
 
-            return self.of_policy(policy, decide(self.decision, None), None, decide).forecast
+            return self.of_policy(policy, decide(self.decision, None), digest, None, decide).forecast
 
         return combined(map(of_unread, policies))
 

@@ -12,6 +12,7 @@ import os
 import re
 import shutil
 import signal
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -34,6 +35,8 @@ _NOT_FOUND: Final = "credentials not found"
 """Every helper starts its response with this text if it has no credentials."""
 _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
+_ANSWER_LIFETIME: Final = 60.0
+"""Seconds for which the response of a helper is used."""
 _MAX_ANSWER_BYTES: Final = 64 * KIB
 _MAX_MESSAGE_CHARACTERS: Final = 120
 
@@ -106,7 +109,7 @@ class SeveralLoginFiles:
 class DockerLogins:
     """Credentials from the helper that is configured for a registry, or else from Docker's file.
 
-    A helper runs only once per registry.
+    A helper is asked again after a minute, because its password may expire while a command runs.
     """
 
     def __init__(self, file: DockerConfigFile, timeout: float = _TIMEOUT) -> None:
@@ -115,6 +118,7 @@ class DockerLogins:
         self._timeout = timeout
         self._helper_lock = asyncio.Lock()
         self._answers: dict[str, Credential | str] = {}  # by registry: the helper's credentials, or why it gave none
+        self._answered_at: dict[str, float] = {}  # by registry, in monotonic seconds
         self.scope = file.scope
 
     async def find(self, repository: Repository) -> Credential | None:
@@ -122,8 +126,8 @@ class DockerLogins:
         helper, registry = self._file.helper(repository), repository.registry
         if helper:
             async with self._helper_lock:  # several helpers at once could each ask the user for a password
-                if registry not in self._answers:
-                    self._answers[registry] = await self._ask_helper(helper, registry)
+                if registry not in self._answers or time.monotonic() - self._answered_at[registry] > _ANSWER_LIFETIME:
+                    await self._renew(helper, registry)
             answer = self._answers[registry]
             if isinstance(answer, Credential):
                 return answer
@@ -142,6 +146,13 @@ class DockerLogins:
         if not isinstance(answer, str):  # the helper gave credentials
             return ""
         return "; ".join(filter(None, (answer, self._file.problem(repository))))
+
+    async def _renew(self, helper: str, registry: str) -> None:
+        """Ask the helper. If it fails, its earlier credentials stay in use, because they may still be valid."""
+        answer = await self._ask_helper(helper, registry)
+        if isinstance(answer, Credential) or not isinstance(self._answers.get(registry), Credential):
+            self._answers[registry] = answer
+        self._answered_at[registry] = time.monotonic()
 
     async def _ask_helper(self, helper: str, registry: str) -> Credential | str:
         """Return the helper's credentials for a registry, or an error message."""

@@ -1,10 +1,12 @@
 """The requirements of a cluster that read the scans of an image."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 
 from msgspec import Struct
 
 from controller.base.model.document_places import StoredAs
+from controller.base.model.image_pattern import PatternIndex
 from controller.base.model.reference import Reference, Repository
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
@@ -24,12 +26,37 @@ from controller.policy.compile.requirements import (
 from controller.policy.predicates.scans.check import TYPES as SCAN_TYPES
 
 
-class ClusterPolicies(Struct, frozen=True):
+class ClusterPolicies(Struct, frozen=True, dict=True):
     """The settings and policies of a cluster. `name` is its context; empty for files, and in a Pod."""
 
     name: str
     settings: Settings
     snapshot: Snapshot
+
+    def matching(self, names: Sequence[Repository], reading: Iterable[Repository] = ()) -> list[CompiledPolicy]:
+        """Return the policies whose patterns match one of the `names`, or whose `signatureRepositories` are in `reading`."""
+        policies = self.snapshot.policies
+        found = {each for name in names for each in self._patterns.candidates(name) if policies[each].scope.matches(name)}
+        found.update(*(self._readers.get(repository, ()) for repository in reading))
+        return [policies[position] for position in sorted(found)]
+
+    @cached_property
+    def scanners(self) -> dict[str, EvidenceVerifier]:
+        """The `cluster_scanners` of all policies."""
+        return cluster_scanners(self.snapshot.policies)
+
+    @cached_property
+    def _patterns(self) -> PatternIndex[int]:
+        return PatternIndex(enumerate(policy.scope.images for policy in self.snapshot.policies))
+
+    @cached_property
+    def _readers(self) -> dict[Repository, list[int]]:
+        """The positions of the policies, by each of their `signatureRepositories`."""
+        readers: dict[Repository, list[int]] = {}
+        for position, policy in enumerate(self.snapshot.policies):
+            for repository in policy.repositories:
+                readers.setdefault(repository, []).append(position)
+        return readers
 
 
 class ScanRequirement(Struct, frozen=True, eq=False):
@@ -87,6 +114,13 @@ def scan_rules(policy: CompiledPolicy) -> Iterator[tuple[CompiledRequirement, Co
             yield requirement, rule
 
 
+def cluster_scanners(policies: Iterable[CompiledPolicy]) -> dict[str, EvidenceVerifier]:
+    """Return the authorities that the cluster policies among these name for scans, by their fingerprints."""
+    rules = ((policy, rule) for policy in policies if policy.is_cluster for _, rule in scan_rules(policy))
+    verifiers = (policy.authorities[index].verifier for policy, rule in rules for index in rule.of)
+    return {each.fingerprint: each for each in verifiers}
+
+
 def find_requirements(
     cluster: ClusterPolicies, matching: Sequence[CompiledPolicy], image: Reference
 ) -> Iterator[ScanRequirement]:
@@ -95,7 +129,9 @@ def find_requirements(
     places = evidence_places(image, origin, cluster.settings)
     cluster_policies = [policy for policy in matching if policy.is_cluster]
     cluster_requires_scans = any(any(scan_rules(policy)) for policy in cluster_policies)
+    revoked_in_cluster = revoked_by(cluster_policies)
     for policy in (each.strictest for each in matching):
+        revoked = revoked_in_cluster if policy.is_cluster else revoked_by([policy]) | revoked_in_cluster
         for requirement, rule in scan_rules(policy):
             plain_rule = replace(rule, feeds=(), stored_as=frozenset({StoredAs.ATTESTATION}))
             if isinstance(plain_rule, CompiledVulnerabilities):
@@ -103,7 +139,7 @@ def find_requirements(
             yield ScanRequirement(
                 cluster.name,
                 rule,
-                Task(policy, replace(requirement, rule=plain_rule), revoked_by([policy, *cluster_policies]), {}),
+                Task(policy, replace(requirement, rule=plain_rule), revoked, {}),
                 origin,
                 frozenset({origin.repository, *(places.searched if places else ()), *policy.repositories}),
                 is_secondary=cluster_requires_scans and not policy.is_cluster,

@@ -3,7 +3,7 @@
 Selectors, conditions and modes are ignored, because any workload may use the image.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from msgspec import Struct
 
@@ -12,7 +12,13 @@ from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
 from controller.gate.decision.revoked_signers import revoked_by
 from controller.inspection.prune.job import Job
-from controller.inspection.prune.requirements import ClusterPolicies, ScanRequirement, find_requirements, scan_rules
+from controller.inspection.prune.requirements import (
+    ClusterPolicies,
+    ScanRequirement,
+    cluster_scanners,
+    find_requirements,
+    scan_rules,
+)
 from controller.json_models.prune_models import PolicyObjection
 from controller.policy.api.field_types import Select
 from controller.policy.compile.compiled import CompiledPolicy
@@ -29,7 +35,8 @@ class Trust(Struct, frozen=True):
         verifiers: All their distinct authorities.
         for_scans: The fingerprints of the authorities that their requirements for scans name; all, if there are none.
             Those of TrustPolicies count only if no cluster policy requires a scan.
-        indispensable: Those of them that a cluster policy names. If one cannot verify, nothing is removed.
+        indispensable: The fingerprints of the authorities that cluster policies name for scans. If one cannot verify,
+            nothing is removed.
         revoked: The IDs of the revoked keys and certificates.
     """
 
@@ -50,8 +57,7 @@ def find_trust(clusters: Sequence[ClusterPolicies], reference: Reference, job: J
     )
     is_matched = False
     for cluster in clusters:
-        names = _names(cluster.settings, reference)
-        matching = [policy for policy in cluster.snapshot.policies if any(map(policy.scope.matches, names))]
+        matching = cluster.matching(_names(cluster.settings, reference))
         requirements += find_requirements(cluster, matching, reference)
         repositories |= dict.fromkeys(each for policy in matching for each in policy.repositories)
         is_matched |= bool(matching)
@@ -59,15 +65,12 @@ def find_trust(clusters: Sequence[ClusterPolicies], reference: Reference, job: J
     policies: list[tuple[str, CompiledPolicy]] = []
     for cluster in clusters if is_matched or job else ():
         names = [*_names(cluster.settings, reference), *repositories]
-        policies += (
-            (cluster.name, policy)
-            for policy in cluster.snapshot.policies
-            if any(map(policy.scope.matches, names)) or repositories.keys() & policy.repositories
-        )
+        policies += ((cluster.name, policy) for policy in cluster.matching(names, reading=repositories))
     verifiers = {each.verifier.fingerprint: each.verifier for _, policy in policies for each in policy.authorities}
     # The job's scans of such an image may be for a cluster that is not listed.
     if job and not any(each.task.policy.is_cluster for each in requirements):
-        verifiers |= _cluster_scanners(policy for cluster in clusters for policy in cluster.snapshot.policies)
+        for cluster in clusters:
+            verifiers |= cluster.scanners
     # A scan that only a tenant trusts does not meet a cluster policy.
     for_scans = [authority for each in requirements if not each.is_secondary for authority, _ in each.verifiers]
     return Trust(
@@ -76,7 +79,7 @@ def find_trust(clusters: Sequence[ClusterPolicies], reference: Reference, job: J
         tuple(repositories),
         tuple(verifiers.values()),
         frozenset(each.verifier.fingerprint for each in for_scans) or frozenset(verifiers),
-        indispensable=frozenset(_cluster_scanners(policy for _, policy in policies)),
+        indispensable=frozenset(cluster_scanners(policy for _, policy in policies)),
         revoked=frozenset(revoked_by(policy for _, policy in policies)),
     )
 
@@ -90,13 +93,6 @@ def _names(settings: Settings, reference: Reference) -> list[Repository]:
         if f"{origin}/".startswith(f"{original}/")
     ]
     return [reference.repository, origin, *copies]
-
-
-def _cluster_scanners(policies: Iterable[CompiledPolicy]) -> dict[str, EvidenceVerifier]:
-    """Return the authorities that the cluster policies among these name for scans, by their fingerprints."""
-    rules = ((policy, rule) for policy in policies if policy.is_cluster for _, rule in scan_rules(policy))
-    verifiers = (policy.authorities[index].verifier for policy, rule in rules for index in rule.of)
-    return {each.fingerprint: each for each in verifiers}
 
 
 def find_objections(

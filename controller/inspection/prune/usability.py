@@ -121,7 +121,7 @@ class ScannedImage(Struct, frozen=True):
         for (cluster, is_secondary), group in groups.items():
             enforced = [each for each in group if each.is_enforced]
             deciding = enforced or group
-            if not any(each in trusting for each in deciding):
+            if set(trusting).isdisjoint(deciding):
                 found = first_few(signers or self.refusals) or "none"
                 message = f"no new scan is trusted by {first_few(deciding, conjunction='or')} (found {found})"
                 yield self._problem(cluster, message, is_error=not is_secondary and (bool(enforced) or is_wrong_key))

@@ -75,7 +75,7 @@ def _match_containers(image: ObservedImage, policies: Snapshot, settings: Settin
 
 def _needed_signers(matched_policies: MatchedPolicies) -> int:
     """Return the highest threshold of an enforced signature requirement; 0 if there is none, or under an exception."""
-    if matched_policies.exceptions:
+    if matched_policies.exceptions.any_in_force:
         return 0
     thresholds = [0]
     for policy in matched_policies.evaluated:

@@ -16,6 +16,7 @@ from controller.gate.decision.report import Report
 from controller.operator.reverification.table import Group
 from controller.operator.status.calculate import keys_of
 from controller.policy.compile.compiled import CompiledPolicy, Namespace, PolicyId, Snapshot, TrustException
+from controller.policy.compile.exception_index import ExceptionIndex
 
 _NAMESPACE_VARIABLES: Final = frozenset({"namespace.labels", "namespace.annotations"})
 
@@ -43,8 +44,8 @@ class Change:
         self._settings = settings
         self._removed, self._added = _only_in(old, new), _only_in(new, old)
         self.policies = [*self._removed, *self._added]
-        self._exceptions = [each for each in old_rules.exceptions if each not in new_rules.exceptions]
-        self._exceptions += [each for each in new_rules.exceptions if each not in old_rules.exceptions]
+        self._exceptions = set(old_rules.exceptions) ^ set(new_rules.exceptions)
+        self._exception_index = ExceptionIndex(list(self._exceptions))
         self.is_cluster_wide = bool(self._exceptions) or any(policy.is_cluster for policy in self.policies)
         self.edited_namespaces = {
             name for name in {*old.namespaces, *new.namespaces} if old.namespaces.get(name) != new.namespaces.get(name)
@@ -71,7 +72,7 @@ class Change:
         yield from ((policy.id, policy.scope.namespace) for policy in self.policies)
         for name in self._relabeled:
             yield from ((policy.id, name) for policy in self._readers_of(name))
-        for each in self._exceptions:
+        for each in {each.policies: each for each in self._exceptions}.values():  # one for each list of policies
             named = (policy.id for policy in self._new.policies if each.applies_to(policy.id, ()))
             yield from ((policy, policy.namespace) for policy in named)
 
@@ -89,7 +90,7 @@ class Change:
             repositories = {reference.repository, (candidates.second_name or reference).repository}
             if any(len(repositories) > 1 or selector.may_select(policy) for policy in candidates):
                 return True
-            if any(each.matches(repository, shape.namespace) for each in self._exceptions for repository in repositories):
+            if self._exception_index.match(repositories, shape.namespace):
                 return True
         return False
 

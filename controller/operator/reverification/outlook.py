@@ -4,7 +4,7 @@ An *observed* image is known only from a Pod: that of an injected container, or 
 If its name has a digest, nothing tells whether `/mutate` has added that. So the next Pod may get the digest, or the tag.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, filterfalse
 from typing import TYPE_CHECKING
 
@@ -66,38 +66,56 @@ class Outlook(Struct):
 
         Other webhooks may give each Pod a pull secret, or a label by which a policy selects it.
         """
-        return [each for each in self.running if (end := each.forecast.deadline) and self._overlooks(each, end.policy)]
-
-    def _overlooks(self, running: Report, policy: PolicyId) -> bool:
-        is_in_next_pod = running.container_image.image in self.injected
-        for upcoming in chain(self.certain, self.possible):
-            if _may_be_same_image(upcoming, running):
-                if not _lacks_access(upcoming) and any(result.policy == policy for result in upcoming.policies):
-                    return False
-                is_in_next_pod = True
-        return is_in_next_pod
+        next_pod = _NextPod(self)
+        running = _distinct(self.running)
+        return [each for each in running if (end := each.forecast.deadline) and next_pod.overlooks(each, end.policy)]
 
     def without_forecast(self) -> Iterator[Report]:
         """Yield the reports on the images that may have a deadline although none is known."""
-        for report in filterfalse(has_forecast, self.certain + self.possible):
-            running = (each for each in self.running if _may_be_same_image(report, each))
-            if not (_lacks_access(report) and any(map(has_forecast, running))):
+        next_pod, running = _NextPod(self), _distinct(self.running)
+        with_forecast = {key for each in filter(has_forecast, running) for key in _keys_of_running(each)}
+        for report in filterfalse(has_forecast, _distinct(self.certain + self.possible)):
+            if not (_lacks_access(report) and _key_of_upcoming(report) in with_forecast):
                 yield report
-        for report in filterfalse(has_forecast, self.running):
-            if any(self._overlooks(report, result.policy) for result in report.policies):
+        for report in filterfalse(has_forecast, running):
+            if any(next_pod.overlooks(report, result.policy) for result in report.policies):
                 yield report
 
     def announcements(self, namespace: str, workload: str, owner: str) -> list[deadlines.Announcement]:
         """Return the deadlines of the workload (`Kind/name`); none if it is certain to be denied today."""
         if any(map(_is_refused, self.certain)):
             return []
-        certain = deadlines.announcements(namespace, workload, owner, self.certain)
-        possible = deadlines.announcements(namespace, workload, owner, self.possible + self.overlooked())
-        return certain + [replace(each, is_conditional=True) for each in possible if each not in certain]
+        certain = deadlines.announcements(namespace, workload, owner, _distinct(self.certain))
+        possible = deadlines.announcements(namespace, workload, owner, _distinct(self.possible) + self.overlooked())
+        known = set(certain)
+        return certain + [replace(each, is_conditional=True) for each in possible if each not in known]
 
     def possible_refusals(self, namespace: str, workload: str, owner: str) -> list[PossibleRefusal]:
         """Return the `doubts` as the commands print them."""
         return [possible_refusal(namespace, workload, owner, image, why) for image, why in self.doubts.items()]
+
+
+class _NextPod:
+    """The images of an outlook by name and digest, because a CronJob can have thousands of templates and Pods."""
+
+    def __init__(self, outlook: Outlook) -> None:
+        self._injected = set(outlook.injected)
+        self._policies: dict[tuple[str, str], set[PolicyId]] = {}  # those that could read the image
+        for report in _distinct(chain(outlook.certain, outlook.possible)):
+            policies = self._policies.setdefault(_key_of_upcoming(report), set())
+            if not _lacks_access(report):
+                policies.update(result.policy for result in report.policies)
+
+    def overlooks(self, running: Report, policy: PolicyId) -> bool:
+        """Whether the next Pod has this running image, but no result of the policy for it."""
+        same_image = [self._policies[key] for key in _keys_of_running(running) if key in self._policies]
+        is_in_next_pod = bool(same_image) or running.container_image.image in self._injected
+        return is_in_next_pod and not any(policy in policies for policies in same_image)
+
+
+def _distinct(reports: Iterable[Report]) -> list[Report]:
+    """Return each report object once. Equal Pods share one."""
+    return list({id(each): each for each in reports}.values())
 
 
 async def evaluate_pod(
@@ -168,11 +186,16 @@ def has_forecast(report: Report) -> bool:
     return not report.stale and report.forecast.is_known and not (report.undecided and report.verdict is Verdict.DENY)
 
 
-def _may_be_same_image(upcoming: Report, running: Report) -> bool:
-    """A tag is not resolved if no policy matches it, or if the registry denies access."""
-    name, _, written_digest = upcoming.container_image.image.partition("@")
-    digest = str(upcoming.digest or written_digest)
-    return name == running.container_image.image.partition("@")[0] and digest in {"", str(running.digest)}
+def _key_of_upcoming(report: Report) -> tuple[str, str]:
+    """Return the name and digest. A tag has no digest if no policy matches it, or if the registry denies access."""
+    name, _, written_digest = report.container_image.image.partition("@")
+    return name, str(report.digest or written_digest)
+
+
+def _keys_of_running(report: Report) -> list[tuple[str, str]]:
+    """Return the keys of the images of a next Pod that may be this running image."""
+    name = report.container_image.image.partition("@")[0]
+    return [(name, ""), (name, str(report.digest))]
 
 
 def _lacks_access(report: Report) -> bool:

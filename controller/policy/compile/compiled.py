@@ -30,6 +30,7 @@ from controller.policy.api.trust_root import Tuf
 from controller.policy.cel import CompiledExpression
 from controller.policy.compile.compiled_feed import CompiledFeed, FeedBuild
 from controller.policy.compile.effect import CEILING, Effect
+from controller.policy.compile.exception_index import ExceptionIndex
 from controller.policy.compile.references import ObjectRef
 from controller.policy.compile.requirements import (
     CompiledAttestation,
@@ -427,7 +428,7 @@ def _text_entries(metadata: object, name: str) -> dict[str, str]:
     return {str(key): text for key, text in entries.items() if isinstance(text, str)}
 
 
-class Snapshot(Struct, frozen=True):
+class Snapshot(Struct, frozen=True, dict=True):
     """All policies and exceptions by which requests are evaluated. A snapshot never changes.
 
     Attributes:
@@ -471,6 +472,11 @@ class Snapshot(Struct, frozen=True):
     def __repr__(self) -> str:
         """Leave out the documents, which include the data of Secrets."""
         return f"Snapshot(number={self.number}, fingerprint={self.fingerprint!r}, policies={len(self.policies)})"
+
+    @cached_property
+    def exception_index(self) -> ExceptionIndex:
+        """The `exceptions`, arranged for finding those of an image."""
+        return ExceptionIndex(self.exceptions)
 
     def void_exceptions(self, now: float) -> list[tuple[str, Reason]]:
         """Return the names of the exceptions that are invalid, or unexpired and beyond the limit, with the reason."""

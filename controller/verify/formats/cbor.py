@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Refused, over_fixed_limit
 
 MAX_DEPTH: Final = 8
 MAX_ITEMS: Final = 1024
@@ -109,7 +109,7 @@ class _Reader:
         self._items += 1
         if self._items > MAX_ITEMS or depth == 0:
             expected = f"at most {MAX_ITEMS} items, nested at most {MAX_DEPTH} levels deep"
-            raise Refused(Code.LIMIT_EXCEEDED, f"{self._what} has too many items or levels", expected=expected)
+            raise over_fixed_limit(f"{self._what} has too many items or levels", expected=expected)
         value: Value
         major, argument = self._read_head()
         match major:

@@ -74,7 +74,7 @@ def parse_envelope(raw: bytes, limits: Limits) -> ParsedEnvelope:
 
 
 def _signed_headers(protected: Mapping[str, Any], what: str) -> SignedHeaders:
-    critical = array_member(protected, "crit", what, limit=_MAX_CRITICAL)
+    critical = array_member(protected, "crit", what, limit=_MAX_CRITICAL, is_fixed=True)
     if not critical or not all(isinstance(name, str) for name in critical):
         raise malformed("has no valid list of critical headers", expected=f"an array of 1 to {_MAX_CRITICAL} strings")
     return SignedHeaders(

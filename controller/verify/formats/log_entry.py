@@ -141,7 +141,7 @@ def _proof(document: Mapping[str, Any], limits: Limits) -> InclusionProof:
     checkpoint = optional_string_member(note, "envelope", f"{what}.checkpoint")
     if len(checkpoint) > limits.checkpoint_bytes:
         raise Refused(Code.LIMIT_EXCEEDED, "checkpoint is too long", expected=f"at most {limits.checkpoint_bytes} bytes")
-    hashes = array_member(document, "hashes", what, limit=_MAX_PROOF_HASHES)
+    hashes = array_member(document, "hashes", what, limit=_MAX_PROOF_HASHES, is_fixed=True)
     return InclusionProof(
         index=_number(document, "logIndex", what),
         size=_number(document, "treeSize", what),

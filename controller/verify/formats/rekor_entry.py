@@ -192,7 +192,7 @@ _READERS: Final[Mapping[tuple[str, str], Callable[[Mapping[str, Any], str, str],
 
 def _signature_objects(document: Mapping[str, Any], what: str) -> list[dict[str, Any]]:
     """Return the array `signatures`. An entry with more than one signature is refused."""
-    entries = array_member(document, "signatures", what, limit=1)
+    entries = array_member(document, "signatures", what, limit=1, is_fixed=True)
     for entry in entries:
         if not isinstance(entry, dict):
             raise Refused(Code.MALFORMED, f"{what}.signatures must contain objects", found=json_type(entry))

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Refused, over_fixed_limit
 from controller.verify.certificates import Certificate
 from controller.verify.pki.subject import canonical
 
@@ -53,7 +53,7 @@ def _check_names(certificate: Certificate, issuer: Certificate, constraints: x50
     count = len(names) * (len(permitted) + len(excluded))
     if count > _MAX_COMPARISONS:
         message = f"certificate {certificate.subject[:120]} has too many names for its name constraints"
-        raise Refused(Code.LIMIT_EXCEEDED, message, expected=f"at most {_MAX_COMPARISONS} comparisons", found=str(count))
+        raise over_fixed_limit(message, expected=f"at most {_MAX_COMPARISONS} comparisons", found=str(count))
     for kind, name in names:
         permitted_of_kind = [tree.value for tree in permitted if type(tree) is kind]
         excluded_of_kind = [tree.value for tree in excluded if type(tree) is kind]

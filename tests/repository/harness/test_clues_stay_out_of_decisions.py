@@ -25,6 +25,7 @@ ONLY_WORDING = {
     "cli/evaluation/forbidden_trust.py:_describe_login",
     "tools/artifacts/evaluation.py:_requirement_error",
     # These add or remove another clue or remedy.
+    "gate/decision/advisories.py:_with_way_out",
     "gate/decision/statement_selection.py:_select_all",
     "inspection/evaluation/unmatched_images.py:explain_unmatched",
     "policy/predicates/sbom/check.py:_with_way_out",

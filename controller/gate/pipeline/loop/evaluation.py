@@ -452,7 +452,7 @@ class _Evaluation:
             return decision.of_policy(policy, later, self._platform_aliases(policy))
 
         while True:
-            found = searcher.of_policy(policy, case.result, findings, decide)
+            found = searcher.of_policy(policy, case.result, view.manifest.digest, findings, decide)
             if found.later_result is None or findings is None or view.failures or view.unreadable:
                 return found.forecast
             inquiry = case.ahead or case.live

@@ -27,3 +27,4 @@ groups:
           description: >-
             Sigward refuses each image once its scans are older than the policy's maxAge. Run
             `kubectl -n {{ $labels.namespace }} get cronjobs,jobs`, and read the log of the last Job.
+            A Job that has reached its time limit has no log, and `kubectl describe` shows DeadlineExceeded.

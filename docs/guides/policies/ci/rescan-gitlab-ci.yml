@@ -23,7 +23,7 @@ rescan:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   image: {name: $RESCAN_IMAGE, entrypoint: [""]}
   resource_group: rescan
-  timeout: 20h
+  timeout: 20h # a runner's shorter maximum applies instead. For a longer run, use one of yours
   # A credential helper needs a cloud identity instead of the password. For example, on AWS:
   # id_tokens: {ID_TOKEN: {aud: sts.amazonaws.com}}
   # before_script:

@@ -20,6 +20,7 @@ errors=0 warnings=0 attested=0 skipped=0 removed=0
 trap 'rm -r "$work"' EXIT
 
 fail() { echo "error: $*" >&2; errors=$((errors + 1)); }
+warn() { echo "warning: $*" >&2; warnings=$((warnings + 1)); }
 limited() { timeout --kill-after=10s "$STEP_TIMEOUT" "$@" < /dev/null; }
 
 # The images of all workloads and their earlier revisions.
@@ -29,9 +30,15 @@ workload_images() {
 }
 
 # The images that were admitted in the last week. Their Pods may be gone.
+# kubectl prints an error line instead of each log that it cannot read. This is only a warning if it can read another one.
 admitted_images() {
-  limited kubectl "$@" -n "$SIGWARD_NAMESPACE" logs -l app.kubernetes.io/component=webhook --tail=-1 --since=168h |
-    jq -rR 'fromjson? | objects | select(.allowed and (.dryRun | not)) | .images[]?.image'
+  local line status=0 selector=app.kubernetes.io/component=webhook
+  set -- "$@" -n "$SIGWARD_NAMESPACE"
+  limited kubectl "$@" logs -l "$selector" --tail=-1 --since=168h --ignore-errors > "$work/logs" || status=$?
+  jq -rR 'fromjson? | objects | select(.allowed and (.dryRun | not)) | .images[]?.image' "$work/logs" || status=$?
+  grep -a '^error: ' "$work/logs" > "$work/unread" || return "$status"
+  while read -r line; do warn "cannot read the log of a replica: ${line#error: }"; done < "$work/unread"
+  ((status == 0 && $(limited kubectl "$@" get pods -l "$selector" -o name | wc -l) > $(wc -l < "$work/unread")))
 }
 
 finish() {
@@ -80,8 +87,9 @@ for context in ${CONTEXTS:-""}; do
   admitted_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot read the audit log of ${context:-the cluster}"
 done
 # Tenants write these names, and a control character could hide a second one.
+# The order is random, so that a job that reaches its time limit does not leave out the same images every night.
 LC_ALL=C grep -axE '[[:graph:]]{1,600}' "$work/all" | cat - "$work/extra" |
-  jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' | sort -u > "$work/images"
+  jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' | sort -u | shuf > "$work/images"
 [ -s "$work/images" ] || { fail "found no image that starts with $PREFIX"; finish; }
 prune "${flags[@]}" < "$work/images"
 skipped=$(count '.plan | .notNeeded[]?, .notFound[]?')
