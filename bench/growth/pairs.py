@@ -26,16 +26,16 @@ from tests.support.scenes.pruning import Scanned, scan_policy
 
 _GROWTH: Final = 13.0
 """The budget for ten times the size."""
-_PAIR_MICROSECONDS: Final = 100.0
-"""The budget for each pair, where every pair applies."""
+_COMPARED, _EVALUATED = 50.0, 300.0
+"""The budgets in microseconds for a pair that is only compared, and for one whose requirement is evaluated."""
 _HOUR: Final = 3600
 
 _Measure = Callable[[int], Awaitable[float]]
 """Returns the CPU seconds at a size."""
 
 
-async def _rows(what: str, measure: _Measure, sizes: Sequence[int], *, all_apply: bool = False) -> AsyncIterator[Row]:
-    """Compare the two largest sizes. The time at size 1 is taken as the start."""
+async def _rows(what: str, measure: _Measure, sizes: Sequence[int], pair_budget: float = 0) -> AsyncIterator[Row]:
+    """Compare the two largest sizes. The time at size 1 is taken as the start. Give `pair_budget` if every pair applies."""
     start = min([await measure(1) for _ in range(3)])
     costs = {size: await measure(size) - start for size in sizes[-2:]}
     what = f"{what}: {' / '.join(f'{size:,}' for size in costs)}"
@@ -44,9 +44,9 @@ async def _rows(what: str, measure: _Measure, sizes: Sequence[int], *, all_apply
         yield Row(what, shown, "", None)
         return
     (small, small_cost), (large, large_cost) = costs.items()
-    if all_apply:  # what grows faster than the size is the cost of the pairs
+    if pair_budget:  # what grows faster than the size is the cost of the pairs
         each = max(large_cost - small_cost * large / small, 0) / (large * (large - small)) * 1e6
-        yield Row(what, f"{shown}: {each:.0f} µs for each pair", f"<= {_PAIR_MICROSECONDS:g} µs", each <= _PAIR_MICROSECONDS)
+        yield Row(what, f"{shown}: {each:.0f} µs for each pair", f"<= {pair_budget:g} µs", each <= pair_budget)
     else:
         growth = large_cost / max(small_cost, 1e-6)
         yield Row(what, f"{shown}: {growth:.1f} x", f"<= {_GROWTH:g} x", growth <= _GROWTH)
@@ -74,27 +74,30 @@ def _write(path: Path, documents: Sequence[Any]) -> None:
 
 
 async def prune(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:
-    """Prune images with one scan each, as the nightly job does after its scans."""
+    """Prune images with one scan each, with and without the nightly job's check that each requirement can use the scan."""
     scene = Scanned(cluster.registry)
     images = [ImageBuilder(cluster.registry).image(f"team-{number}/app", "1") for number in range(sizes[-1])]
     for image in images:
         scene.scan(0, on=image)
 
-    async def measure(pattern_of: Callable[[Image], str], size: int) -> float:
+    async def measure(pattern_of: Callable[[Image], str], flags: Sequence[str], size: int) -> float:
         patterns = enumerate(map(pattern_of, images[:size]))
         scene.policies = [scan_policy(f"team-{number}", match={"images": [pattern]}) for number, pattern in patterns]
         with tempfile.TemporaryDirectory() as folder:
             scene.write_policies(Path(folder))
             names = (str(image.pinned) for image in images[:size])
-            return await _command(cluster, Path(folder), "prune", f"--since={scene.time(1)}", *names)
+            return await _command(cluster, Path(folder), "prune", *flags, *names)
 
-    own, shared = partial(measure, lambda image: str(image.repository)), partial(measure, lambda _: "*/**")
-    async for row in _rows("prune; images, each with its own policy", own, sizes):
-        yield row
-    async for row in _rows(
-        "prune; images, and policies for all of them", shared, [each // 5 for each in sizes], all_apply=True
+    since, fewer = f"--since={scene.time(1)}", [size // 5 for size in sizes]
+    own = partial(measure, lambda image: str(image.repository), [since])
+    shared = partial(measure, lambda _: "*/**")
+    for rows in (
+        _rows("prune --since; images, each with its own policy", own, sizes),
+        _rows("prune; images, and policies for all of them", partial(shared, []), fewer, _COMPARED),
+        _rows("prune --since; images, and policies for all of them", partial(shared, [since]), fewer, _EVALUATED),
     ):
-        yield row
+        async for row in rows:
+            yield row
 
 
 async def verify(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:
@@ -120,7 +123,7 @@ async def verify(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:
         async for row in _rows(f"verify; Pods, {kind}", partial(measure, match_of), sizes):
             yield row
     overlapping = partial(measure, lambda _: {})
-    async for row in _rows("verify; Pods, and exceptions for all of them", overlapping, sizes, all_apply=True):
+    async for row in _rows("verify; Pods, and exceptions for all of them", overlapping, sizes, _COMPARED):
         yield row
 
 

@@ -25,6 +25,7 @@ from tests.interop.scenes.nightly_job import (
     npm_package,
     offline_trivy,
     printed,
+    replica_logs,
     timestamps,
     wait_for_next_second,
 )
@@ -432,3 +433,35 @@ def test_the_openvex_document_accepts_one_vulnerability_of_one_image(night: Nigh
     document["statements"][0]["status"] = "affected"
     night.attest("openvex", document | {"version": 2, "timestamp": format_time(time.time())}, "security")
     assert night.verdict() == "Deny"
+
+
+@pytest.mark.release
+def test_each_night_begins_with_other_images(night: Night) -> None:
+    names = [f"{night.repository.host}/shop/app{number:02}:1" for number in range(20)]
+    pods = json.dumps({"items": [{"spec": {"containers": [{"image": name} for name in names * 2]}}]})
+    night.program("kubectl", f"""case "$*" in get*) echo '{pods}';; esac""")
+    night.program("sigward", "cat > asked; exit 1")
+    orders = []
+    for _ in range(2):
+        night.job(1, EXTRA_IMAGES="")
+        orders.append((night.folder / "asked").read_text(encoding="utf-8").split())
+    assert (sorted(orders[0]), sorted(orders[1]), orders[0] != orders[1]) == (names, names, True)
+
+
+@pytest.mark.parametrize(
+    ("logs", "is_read"),
+    [(["failed", "admits", "failed"], True), (["failed", "empty"], True), (["failed", "failed"], False)],
+    ids=["one readable", "one empty", "none readable"],
+)
+@pytest.mark.release
+def test_a_replica_without_a_log_fails_the_job_only_if_no_other_has_one(
+    night: Night, logs: list[str], *, is_read: bool
+) -> None:
+    short_lived = f"{night.repository.host}/ci/runner:1"
+    texts = {"failed": None, "empty": "", "admits": json.dumps({"allowed": True, "images": [{"image": short_lived}]}) + "\n"}
+    with replica_logs([texts[each] for each in logs]) as server:
+        real = f'exec "{tools.find("kubectl")}" --server={server} "$@"'
+        night.program("kubectl", f"""case "$*" in get*) echo '{{"items": []}}';; *) {real};; esac""")
+        output = night.job(0 if is_read else 1)
+    assert output.count("warning: cannot read the log of a replica: ") == logs.count("failed"), output
+    assert (f"{short_lived}: skipped" in output, "cannot read the audit log" not in output) == ("admits" in logs, is_read)

@@ -1,18 +1,23 @@
 """Credentials from a Docker credential helper: commands run it only for the registry of the image."""
 
 import asyncio
+import itertools
 import json
 import os
 import shlex
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from controller.base.model.reference import Repository
+from controller.inspection.inputs import docker_logins
 from controller.inspection.inputs.docker_logins import DockerLogins
+from controller.inspection.prune.images import Pruner
+from controller.json_models.prune_models import PrunedImage
 from controller.registry.auth.credentials import DockerConfigFile
 from controller.registry.http.calls import Credential
 from controller.tools.demo.images import ImageBuilder
@@ -20,7 +25,9 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.webhook_in_cluster import until
-from tests.support.servers.authentication import Account, BasicAuthentication
+from tests.support.scenes.pruning import Scanned
+from tests.support.servers.authentication import Account, BasicAuthentication, TokenAuthentication
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
 KEPT = '{"ServerURL":"x","Username":"jane","Secret":"s3cret"}'
@@ -163,3 +170,42 @@ async def test_docker_hub_is_looked_up_under_the_name_that_docker_uses(home: Hom
     home.helper('echo \'{"Username":"<token>","Secret":"refresh"}\'')
     assert await logins.find(Repository("docker.io", "library/nginx")) == Credential(identity_token="refresh")
     assert home.asked == ["get https://index.docker.io/v1/"]
+
+
+async def test_the_helper_is_asked_again_after_a_minute(home: Home, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SimpleNamespace(monotonic=lambda: now)
+    monkeypatch.setattr(docker_logins, "time", clock)
+    logins, repository = DockerLogins(home.config(credsStore="drawer")), Repository("a.io", "x")
+    steps = [
+        (0, f"echo '{KEPT}'", "s3cret", 1),
+        (59, f"echo '{KEPT.replace('s3cret', 'new')}'", "s3cret", 1),
+        (61, f"echo '{KEPT.replace('s3cret', 'new')}'", "new", 2),
+        (122, "exit 1", "new", 3),  # after a failure, the last password may still work
+        (123, "exit 1", "new", 3),
+    ]
+    for now, script, password, calls in steps:  # noqa: B007 - the clock reads `now`
+        home.helper(script)
+        assert (await logins.find(repository), len(home.asked)) == (Credential("jane", password), calls)
+
+
+async def test_prune_continues_after_the_password_of_the_helper_has_expired(
+    home: Home, faulty_registry: FaultyRegistry, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scene = Scanned(faulty_registry)
+    images = [ImageBuilder(faulty_registry).image(f"shop/app{number}", "1") for number in range(3)]
+    for image, days_ago in itertools.product(images, (1, 0)):
+        scene.scan(days_ago, on=image)
+    home.config(credHelpers={faulty_registry.host: "drawer"})
+    prune, clock = Pruner.prune, itertools.count(0, 61)
+
+    # Before each image, a minute has passed and the registry accepts only a new password.
+    async def with_new_password(*arguments: Any, **options: Any) -> PrunedImage:
+        now = next(clock)
+        monkeypatch.setattr(docker_logins, "time", SimpleNamespace(monotonic=lambda: now))
+        faulty_registry.authentication = TokenAuthentication(Account("jane", f"password-{now}"))
+        home.helper(f"echo '{KEPT.replace('s3cret', f'password-{now}')}'")
+        return await prune(*arguments, **options)
+
+    monkeypatch.setattr(Pruner, "prune", with_new_password)
+    ran = await scene.prune(home.folder, "--delete", images=[image.reference for image in images])
+    assert (ran.code, [len(scene.listed(image)) for image in images]) == (0, [1, 1, 1]), ran.out

@@ -13,7 +13,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.builders.node_sboms import syft_cyclonedx
-from tests.support.builders.policies import at
+from tests.support.builders.policies import at, exception
 from tests.support.builders.reviews import pod_spec, workload
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
@@ -290,3 +290,20 @@ async def test_kept_tags_are_noted_for_an_image_with_tag_and_digest(
     flags = ("-n", "shop", "--policy", file, "--config", config, "--insecure-registry", registry.host)
     printed = await sigward("verify", f"{image.reference}@{image.digest}", *flags, *PRINT)
     assert (printed.code, f"write @{image.digest} into the workload" in printed.err) == (0, kept_by != "nothing")
+
+
+@pytest.mark.parametrize(("limit", "is_reached"), [(4, True), (5, True), (6, False)])
+async def test_a_note_says_that_the_printed_exceptions_reach_the_limit(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, limit: int, *, is_reached: bool
+) -> None:
+    # Two exceptions count, and the expired one does not. Three more are printed.
+    existing = [exception("first"), exception("second"), exception("expired", made=-7200, ends=-3600)]
+    policies = write(tmp_path / "corp.yaml", corp(registry.host), *(dict(each.value) for each in existing))
+    settings = write(tmp_path / "settings.yaml", {"limits": {"exceptions": limit}})
+    names = [images.image("shop/web", tag).reference for tag in "123"]
+    flags = ("--policy", policies, "--config", settings, "--insecure-registry", registry.host)
+
+    printed = await sigward("verify", *names, "-n", "shop", *flags, *PRINT)
+    assert (printed.code, len(list(yaml.safe_load_all(printed.out)))) == (0, 3), printed.err
+    note = f"the unexpired exceptions (2) and the printed ones (3) reach limits.exceptions ({limit})"
+    assert (note in printed.err, "limits.exceptions" in printed.err) == (is_reached, is_reached)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import sys
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,6 +14,8 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.builders.documents import syft_components
 from tests.support.builders.evidence import bill
+from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
 
 MEGABYTE = 1_000_000
@@ -48,3 +51,21 @@ async def test_a_large_sbom_is_evaluated_within_the_memory_limit(
         ["PackageDenied"],
     )  # the denied package is the last in the document
     assert result["growth"] < MEMORY_MIB
+
+
+@pytest.mark.slow
+async def test_raising_attestation_bytes_alone_admits_a_larger_sbom(
+    registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, tmp_path: Path
+) -> None:
+    image = images.image("shop/cuda", "1.0")
+    document = {**bill(CYCLONEDX), "metadata": {"note": "x" * 54 * MEGABYTE}}  # 69 MiB in its envelope
+    signer.attest(image, signing_key(), predicate_type=CYCLONEDX, predicate=document)
+    corp = policy(authorities=[authority("release", signing_key())], require=[{"name": "bill", "sbom": {}}])
+    (tmp_path / "corp.json").write_text(json.dumps(corp), encoding="utf-8")
+    (tmp_path / "settings.yaml").write_text("limits: {attestationBytes: 128Mi}", encoding="utf-8")
+    command = ("verify", image.pinned, "--policy", tmp_path / "corp.json", "--insecure-registry", registry.host)
+
+    refused = await sigward(*command)
+    assert (refused.code, "limits.attestationBytes" in refused.out) == (1, True), refused.out
+    admitted = await sigward(*command, "--config", tmp_path / "settings.yaml")
+    assert admitted.code == 0, admitted.out

@@ -1,5 +1,6 @@
 """After a user has followed the advice literally, an image that deserved its refusal is still refused."""
 
+import json
 import shlex
 
 import pytest
@@ -203,3 +204,11 @@ async def test_a_bundle_of_a_private_github_repository_names_its_root(scenario: 
         "verify-attestation", scenario.name, "--type", PROVENANCE, *identity, "--insecure-registry", scenario.registry.host
     )
     assert "--root github" in " ".join(ran.out.split())
+
+
+async def test_nobody_is_advised_to_raise_a_fixed_limit(scenario: Scenario) -> None:
+    scenario.require(sbom={})
+    scenario.attest(CYCLONEDX, bill(CYCLONEDX) | {"comment": json.loads("[" * 70 + "]" * 70)})
+    texts = await outputs(scenario)
+    assert "nested too deeply" in texts["verify text"]
+    assert all("no setting changes this limit" in text and "raise the limit" not in text for text in texts.values()), texts

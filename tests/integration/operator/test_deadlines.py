@@ -409,3 +409,32 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         await asyncio.sleep(0.5)  # more would follow at once
     postponed = [each["namespace"] for each in shop.notifications() if each["cause"] == "Exception"]
     assert sorted(postponed) == ["shop", *(f"team-{number}" for number in range(4))]
+
+
+async def test_the_operator_and_status_work_with_an_exception_for_each_of_300_images(shop: Shop) -> None:
+    # The running image needs the exception that expires first, which a lower limit would drop.
+    web = shop.run("web")
+    shop.require_scans()
+    digests = [str(web.digest), *(f"sha256:{number:064x}" for number in range(1, 300))]
+    for number, digest in enumerate(digests):
+        match = {"images": [str(web.repository)], "namespaces": ["shop"], "digests": [digest]}
+        put(shop.api, dict(exception(f"postponed-{number}", ends=DAY + number * 60, match=match).value))
+
+    def statuses() -> list[dict[str, Any]]:
+        return [each.get("status", {}) for each in shop.api.all("trustexceptions")]
+
+    async with shop.operator() as operator:
+        # Each exception gets its status, and only one of them admits an image.
+        async with asyncio.timeout(10 * PATIENCE):
+            while not all("images" in each for each in statuses()):  # noqa: ASYNC110 - checking is too costly for `until`
+                await asyncio.sleep(1)
+        assert {each["conditions"][0]["reason"] for each in statuses()} == {"Active"}
+        assert sum(each["images"] for each in statuses()) == 1
+
+        # The metrics and `status` count all of them, and announce only the expiry that matters.
+        (first,) = (each for each in shop.api.all("trustexceptions") if each["metadata"]["name"] == "postponed-0")
+        await announced(first["spec"]["expiresAt"])
+        (family,) = operator.telemetry.exceptions_open.collect()
+        assert family.samples[0].value == 300
+        status = await sigward("status")
+        assert (status.code, "postponed-0" in status.out) == (0, True), status.out

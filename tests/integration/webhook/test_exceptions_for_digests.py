@@ -87,3 +87,18 @@ async def test_a_list_without_digests_admits_nothing(tmp_path: Path, legacy: Ima
     empty = dict(exception(match={**EVERY_IMAGE, "digests": digests}).value)
     async with serving(tmp_path, legacy, empty) as webhook:
         assert not (await webhook.validate(review(pod(str(legacy.pinned))))).allowed
+
+
+@pytest.mark.slow
+async def test_each_of_1024_exceptions_is_in_force(tmp_path: Path, legacy: Image, images: ImageBuilder) -> None:
+    # The needed exception expires first, so a lower limit would drop it.
+    others = [
+        dict(exception(f"other-{number}", ends=7200, match={**EVERY_IMAGE, "digests": [f"sha256:{number:064x}"]}).value)
+        for number in range(1023)
+    ]
+    listed = {"apiVersion": "v1", "kind": "List", "metadata": {"name": "others"}, "items": others}
+    async with serving(tmp_path, legacy, excepting(legacy.digest), listed) as app:
+        admitted = await app.validate(review(pod(str(legacy.pinned))))
+        refused = await app.validate(review(pod(str(images.image("shop/legacy", "2").pinned))))
+        assert (admitted.allowed, refused.allowed) == (True, False)
+        assert "exception narrow" in " ".join(admitted.warnings)

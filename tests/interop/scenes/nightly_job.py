@@ -2,10 +2,12 @@
 
 import json
 import re
+import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Final
 
@@ -89,3 +91,42 @@ def timestamps(folder: Path) -> Iterator[Timestamps]:
         for name, document in files.items():
             (folder / f"{name}.json").write_text(json.dumps(document), encoding="utf-8")
         yield Timestamps(service.url, trust_root_of(instance), tuple(f"--{name}={folder / name}.json" for name in files))
+
+
+@contextmanager
+def replica_logs(logs: Sequence[str | None]) -> Iterator[str]:
+    """Serve what `kubectl logs -l` needs of an API server, and yield its URL. None is a Pod whose log is not available."""
+    spec = {"containers": [{"name": "sigward"}]}
+    pods = [{"metadata": {"name": str(number), "namespace": "sigward-system"}, "spec": spec} for number in range(len(logs))]
+    resource = {"name": "pods", "singularName": "pod", "namespaced": True, "kind": "Pod", "verbs": ["get", "list"]}
+    listing = "/api/v1/namespaces/sigward-system/pods"
+    responses = {
+        "/api": (200, json.dumps({"kind": "APIVersions", "versions": ["v1"]})),
+        "/apis": (200, json.dumps({"kind": "APIGroupList", "apiVersion": "v1", "groups": []})),
+        "/api/v1": (200, json.dumps({"kind": "APIResourceList", "groupVersion": "v1", "resources": [resource]})),
+        listing: (200, json.dumps({"kind": "PodList", "apiVersion": "v1", "items": pods})),
+    }
+    failure = {
+        "kind": "Status",
+        "apiVersion": "v1",
+        "status": "Failure",
+        "message": "container is not available",
+        "code": 400,
+    }
+    for number, log in enumerate(logs):
+        responses[f"{listing}/{number}/log"] = (400, json.dumps(failure)) if log is None else (200, log)
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            status, body = responses.get(self.path.partition("?")[0], (404, ""))
+            self.send_response(status)
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()

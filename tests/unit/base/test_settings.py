@@ -86,3 +86,21 @@ def test_invalid_durations(text: str) -> None:
 def test_lease_settings_that_allow_two_active_operators_are_refused(tmp_path: Path, text: str) -> None:
     with pytest.raises(Invalid, match="leaseRetry must be below leaseRenewDeadline"):
         load(written(tmp_path, f"limits: {text}"))
+
+
+@pytest.mark.parametrize(
+    ("written_limits", "sizes"),
+    [
+        ({}, (64, 256)),
+        ({"attestationBytes": "8Mi"}, (64, 256)),
+        ({"attestationBytes": "128Mi"}, (128, 512)),
+        ({"evidenceBytesPerImage": "128Mi"}, (128, 512)),
+        ({"attestationBytes": "128Mi", "evidenceBytesPerImage": "32Mi"}, (32, 256)),
+        ({"attestationBytes": "128Mi", "payloadBytesInFlight": "256Mi"}, (64, 256)),
+        ({"attestationBytes": "128Mi", "payloadBytesInFlight": "400Mi"}, (100, 400)),
+        ({"attestationBytes": "128Mi", "payloadBytesInFlight": "1Gi"}, (128, 1024)),
+    ],
+)
+def test_the_sizes_that_are_not_set_follow_attestation_bytes(written_limits: dict[str, str], sizes: tuple[int, int]) -> None:
+    limits = parse({"limits": written_limits}).limits
+    assert (limits.evidence_bytes_per_image / 2**20, limits.payload_bytes_in_flight / 2**20) == sizes

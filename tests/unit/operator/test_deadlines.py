@@ -1,5 +1,6 @@
 """When the operator keeps a deadline, drops it, and announces it again."""
 
+import time
 from collections.abc import Sequence
 from typing import Final
 
@@ -203,3 +204,13 @@ def test_idle_workloads_get_only_the_space_that_running_ones_leave() -> None:
     assert stored_deadlines.decode({"binaryData": encoded}) == stored_deadlines.DeadlineList(
         running, {}, {"shop": 1, "pay": 1}
     )
+
+
+def test_the_templates_of_many_jobs_are_not_compared_with_each_pod() -> None:
+    # A policy selects only the Pods, so no template shows their deadline.
+    templates = [replace(HEALTHY, policies=()) for _ in range(3000)]
+    outlook = Outlook(certain=templates, running=[ENDING] * 3000 + [replace(ENDING, stale=True) for _ in range(3000)])
+    before = time.process_time()
+    (announcement,) = outlook.announcements("shop", "CronJob/nightly", "")
+    assert (announcement.at, announcement.is_conditional, len(list(outlook.without_forecast()))) == (DATE, True, 3000)
+    assert time.process_time() - before < 5  # comparing each pair takes over half a minute
