@@ -5,14 +5,56 @@ Enforce. An exception is recorded as used (in the result's field `exception`) on
 ordered: IGNORE < AUDIT < WARN < DENY.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Hashable, Iterable
+
+from msgspec import Struct
 
 from controller.base.errors import Code
+from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.decision.report import PolicyResult, RequirementResult
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.effect import Effect
+from controller.policy.compile.exception_index import ExceptionIndex
 from controller.policy.compile.requirements import CompiledAllowUnsigned
+
+
+class MatchedExceptions(Struct, frozen=True):
+    """The exceptions for the repository and namespace of an image, at the time `now` (POSIX seconds).
+
+    Their digests are compared later, when the image's digest is known. `selected` is a set of the `index`.
+    """
+
+    index: ExceptionIndex[TrustException] = ExceptionIndex()
+    selected: int = 0
+    now: float = 0.0
+
+    @property
+    def key(self) -> Hashable:
+        """Identifies them within a snapshot. It changes when one of them begins or expires."""
+        return (self.selected, self.index.period(self.now)) if self.selected else None
+
+    @property
+    def any_in_force(self) -> bool:
+        """Whether one of them is in force, for any digest."""
+        return any(each.since <= self.now < each.until for each in self.index.members(self.selected))
+
+    def for_digest(self, digest: Digest | None) -> list[TrustException]:
+        """Return the exceptions that have begun and cover a digest, which is None if it is unknown. They may have expired.
+
+        Only the requested digest is compared. The digest of a platform does not cover its index, which may list any other
+        image. Exceptions for every digest come first, so that a Pod needs a digest in its name only if none of them
+        covers it.
+        """
+        if not self.selected:
+            return []
+        index = self.index
+        covering = (index.for_every_digest, index.listing(digest))
+        return [each for part in covering for each in index.members(self.selected & part) if each.since <= self.now]
+
+    def without_digests(self) -> "MatchedExceptions":
+        """Return only the exceptions for every digest. No other one admits a Pod that keeps its tag."""
+        return MatchedExceptions(self.index, self.selected & self.index.for_every_digest, self.now)
 
 
 def last_to_expire(exceptions: Iterable[TrustException], policy: CompiledPolicy) -> list[TrustException]:

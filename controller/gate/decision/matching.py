@@ -22,10 +22,10 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits, SecondName
 from controller.base.structs import replace
 from controller.gate.admission.subject import Workload
+from controller.gate.decision.exceptions import MatchedExceptions
 from controller.gate.decision.match_conditions import NAME_LABEL, MatchConditions
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
-from controller.policy.compile.exception_index import MatchedExceptions
 
 
 class MatchedPolicies(Struct, frozen=True):

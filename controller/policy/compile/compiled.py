@@ -474,7 +474,7 @@ class Snapshot(Struct, frozen=True, dict=True):
         return f"Snapshot(number={self.number}, fingerprint={self.fingerprint!r}, policies={len(self.policies)})"
 
     @cached_property
-    def exception_index(self) -> ExceptionIndex:
+    def exception_index(self) -> ExceptionIndex[TrustException]:
         """The `exceptions`, arranged for finding those of an image."""
         return ExceptionIndex(self.exceptions)
 

@@ -6,25 +6,39 @@ intersect, and small enough for the cache key of every report.
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, Generic, Protocol, TypeVar
 
 from cachetools import LRUCache
-from msgspec import Struct
 
 from controller.base.model.image_pattern import ImagePattern, PatternIndex
 from controller.base.model.reference import Digest, Repository
 
-if TYPE_CHECKING:  # a snapshot has an index
-    from controller.policy.compile.compiled import TrustException
-
 _CACHED_REPOSITORIES: Final = 4096
 
 
-class ExceptionIndex:
+class _Indexed(Protocol):
+    """The fields of `TrustException` that the index reads. Its module imports this one."""
+
+    @property
+    def images(self) -> tuple[ImagePattern, ...]: ...
+    @property
+    def namespaces(self) -> frozenset[str] | None: ...
+    @property
+    def digests(self) -> frozenset[Digest] | None: ...
+    @property
+    def since(self) -> float: ...
+    @property
+    def until(self) -> float: ...
+
+
+E = TypeVar("E", bound=_Indexed)
+
+
+class ExceptionIndex(Generic[E]):
     """The exceptions of a snapshot, by repository, namespace and digest."""
 
-    def __init__(self, exceptions: Sequence["TrustException"] = ()) -> None:
+    def __init__(self, exceptions: Sequence[E] = ()) -> None:
         self._exceptions = exceptions
         self._changes = sorted({time for each in exceptions for time in (each.since, each.until)})
         self._by_namespace: dict[str | None, int] = defaultdict(int)  # None stands for every namespace
@@ -71,7 +85,7 @@ class ExceptionIndex:
         """Return a number that changes whenever an exception begins or expires."""
         return bisect_right(self._changes, now)
 
-    def members(self, exceptions: int) -> Iterator["TrustException"]:
+    def members(self, exceptions: int) -> Iterator[E]:
         """Yield the exceptions of a set, in the order of the snapshot."""
         while exceptions:
             lowest_bit = exceptions & -exceptions
@@ -84,41 +98,3 @@ def _set_of(positions: Iterable[int]) -> int:
     for position in positions:
         exceptions |= 1 << position
     return exceptions
-
-
-class MatchedExceptions(Struct, frozen=True):
-    """The exceptions for the repository and namespace of an image, at the time `now` (POSIX seconds).
-
-    Their digests are compared later, when the image's digest is known. `selected` is a set of the `index`.
-    """
-
-    index: ExceptionIndex = ExceptionIndex()
-    selected: int = 0
-    now: float = 0.0
-
-    @property
-    def key(self) -> Hashable:
-        """Identifies them within a snapshot. It changes when one of them begins or expires."""
-        return (self.selected, self.index.period(self.now)) if self.selected else None
-
-    @property
-    def any_in_force(self) -> bool:
-        """Whether one of them is in force, for any digest."""
-        return any(each.since <= self.now < each.until for each in self.index.members(self.selected))
-
-    def for_digest(self, digest: Digest | None) -> list["TrustException"]:
-        """Return the exceptions that have begun and cover a digest, which is None if it is unknown. They may have expired.
-
-        Only the requested digest is compared. The digest of a platform does not cover its index, which may list any other
-        image. Exceptions for every digest come first, so that a Pod needs a digest in its name only if none of them
-        covers it.
-        """
-        if not self.selected:
-            return []
-        index = self.index
-        covering = (index.for_every_digest, index.listing(digest))
-        return [each for part in covering for each in index.members(self.selected & part) if each.since <= self.now]
-
-    def without_digests(self) -> "MatchedExceptions":
-        """Return only the exceptions for every digest. No other one admits a Pod that keeps its tag."""
-        return MatchedExceptions(self.index, self.selected & self.index.for_every_digest, self.now)

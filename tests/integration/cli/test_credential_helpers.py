@@ -24,6 +24,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.drivers.commandline import CommandResult, sigward
+from tests.support.drivers.gates import Clock
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.pruning import Scanned
 from tests.support.servers.authentication import Account, BasicAuthentication, TokenAuthentication
@@ -173,8 +174,6 @@ async def test_docker_hub_is_looked_up_under_the_name_that_docker_uses(home: Hom
 
 
 async def test_the_helper_is_asked_again_after_a_minute(home: Home, monkeypatch: pytest.MonkeyPatch) -> None:
-    clock = SimpleNamespace(monotonic=lambda: now)
-    monkeypatch.setattr(docker_logins, "time", clock)
     logins, repository = DockerLogins(home.config(credsStore="drawer")), Repository("a.io", "x")
     steps = [
         (0, f"echo '{KEPT}'", "s3cret", 1),
@@ -183,7 +182,8 @@ async def test_the_helper_is_asked_again_after_a_minute(home: Home, monkeypatch:
         (122, "exit 1", "new", 3),  # after a failure, the last password may still work
         (123, "exit 1", "new", 3),
     ]
-    for now, script, password, calls in steps:  # noqa: B007 - the clock reads `now`
+    for now, script, password, calls in steps:
+        monkeypatch.setattr(docker_logins, "time", SimpleNamespace(monotonic=Clock(now)))
         home.helper(script)
         assert (await logins.find(repository), len(home.asked)) == (Credential("jane", password), calls)
 
@@ -201,7 +201,7 @@ async def test_prune_continues_after_the_password_of_the_helper_has_expired(
     # Before each image, a minute has passed and the registry accepts only a new password.
     async def with_new_password(*arguments: Any, **options: Any) -> PrunedImage:
         now = next(clock)
-        monkeypatch.setattr(docker_logins, "time", SimpleNamespace(monotonic=lambda: now))
+        monkeypatch.setattr(docker_logins, "time", SimpleNamespace(monotonic=Clock(now)))
         faulty_registry.authentication = TokenAuthentication(Account("jane", f"password-{now}"))
         home.helper(f"echo '{KEPT.replace('s3cret', f'password-{now}')}'")
         return await prune(*arguments, **options)

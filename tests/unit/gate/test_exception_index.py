@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Digest, Repository
-from controller.gate.decision.exceptions import last_to_expire
+from controller.gate.decision.exceptions import MatchedExceptions, last_to_expire
 from controller.policy.compile.compiled import TrustException
-from controller.policy.compile.exception_index import ExceptionIndex, MatchedExceptions
+from controller.policy.compile.exception_index import ExceptionIndex
 from tests.support.builders.policies import exception, policy_document, snapshot_of, spec
 
 PATTERNS = [ImagePattern(each) for each in ("a.io/shop/web", "a.io/shop/**", "a.io/*/web", "*/**", "b.io/shop/w*")]
