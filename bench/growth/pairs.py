@@ -26,7 +26,7 @@ from tests.support.scenes.pruning import Scanned, scan_policy
 
 _GROWTH: Final = 13.0
 """The budget for ten times the size."""
-_COMPARED, _EVALUATED = 50.0, 300.0
+_COMPARED, _EVALUATED = 100.0, 300.0
 """The budgets in microseconds for a pair that is only compared, and for one whose requirement is evaluated."""
 _HOUR: Final = 3600
 

@@ -1,7 +1,7 @@
 """The requirements of a cluster that read the scans of an image."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 
 from msgspec import Struct
 
@@ -105,13 +105,15 @@ class ScanRequirement(Struct, frozen=True, eq=False):
 
 def scan_rules(policy: CompiledPolicy) -> Iterator[tuple[CompiledRequirement, CompiledAttestation]]:
     """Yield the requirements that read scans, with their rules. CycloneDX documents never go, so they do not matter."""
-    types = [each for each in SCAN_TYPES if each != CYCLONEDX]
     for requirement in policy.requirements:
         rule = requirement.rule
-        if isinstance(rule, CompiledAttestation) and any(
-            matches_type(required, each) for required in rule.predicate_types for each in types
-        ):
+        if isinstance(rule, CompiledAttestation) and any(map(_is_type_of_scans, rule.predicate_types)):
             yield requirement, rule
+
+
+@cache  # it is asked for each image and policy
+def _is_type_of_scans(required: str) -> bool:
+    return any(matches_type(required, each) for each in SCAN_TYPES if each != CYCLONEDX)
 
 
 def cluster_scanners(policies: Iterable[CompiledPolicy]) -> dict[str, EvidenceVerifier]:
