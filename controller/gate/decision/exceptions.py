@@ -5,7 +5,9 @@ Enforce. An exception is recorded as used (in the result's field `exception`) on
 ordered: IGNORE < AUDIT < WARN < DENY.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Hashable, Iterable
+
+from msgspec import Struct
 
 from controller.base.errors import Code
 from controller.base.model.reference import Digest
@@ -13,17 +15,60 @@ from controller.base.structs import replace
 from controller.gate.decision.report import PolicyResult, RequirementResult
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.effect import Effect
+from controller.policy.compile.exception_index import ExceptionIndex
 from controller.policy.compile.requirements import CompiledAllowUnsigned
 
 
-def exceptions_for_digest(exceptions: Iterable[TrustException], digest: Digest | None) -> list[TrustException]:
-    """Return the exceptions that cover the digest of an image, which is None if it is unknown.
+class MatchedExceptions(Struct, frozen=True):
+    """The exceptions for the repository and namespace of an image, at the time `now` (POSIX seconds).
 
-    Only the requested digest is compared. The digest of a platform does not cover its index, which may list any other image.
-    Exceptions for every digest come first, so that a Pod needs a digest in its name only if no such exception covers it.
+    Their digests are compared later, when the image's digest is known. `selected` is a set of the `index`.
     """
-    covering = [exception for exception in exceptions if exception.digests is None or digest in exception.digests]
-    return sorted(covering, key=lambda exception: exception.digests is not None)
+
+    index: ExceptionIndex[TrustException] = ExceptionIndex()
+    selected: int = 0
+    now: float = 0.0
+
+    @property
+    def key(self) -> Hashable:
+        """Identifies them within a snapshot. It changes when one of them begins or expires."""
+        return (self.selected, self.index.period(self.now)) if self.selected else None
+
+    @property
+    def any_in_force(self) -> bool:
+        """Whether one of them is in force, for any digest."""
+        return any(each.since <= self.now < each.until for each in self.index.members(self.selected))
+
+    def for_digest(self, digest: Digest | None) -> list[TrustException]:
+        """Return the exceptions that have begun and cover a digest, which is None if it is unknown. They may have expired.
+
+        Only the requested digest is compared. The digest of a platform does not cover its index, which may list any other
+        image. Exceptions for every digest come first, so that a Pod needs a digest in its name only if none of them
+        covers it.
+        """
+        if not self.selected:
+            return []
+        index = self.index
+        covering = (index.for_every_digest, index.listing(digest))
+        return [each for part in covering for each in index.members(self.selected & part) if each.since <= self.now]
+
+    def without_digests(self) -> "MatchedExceptions":
+        """Return only the exceptions for every digest. No other one admits a Pod that keeps its tag."""
+        return MatchedExceptions(self.index, self.selected & self.index.for_every_digest, self.now)
+
+
+def last_to_expire(exceptions: Iterable[TrustException], policy: CompiledPolicy) -> list[TrustException]:
+    """Return the exceptions whose expiry can change the effect of a policy. Others expire while one of these still applies.
+
+    These are the last one for each requirement, and for the policy as a whole. Exceptions for certain digests are compared
+    only with each other, because they do not admit a Pod that keeps its tag.
+    """
+    latest_first = sorted(exceptions, key=lambda each: -each.until)
+    for_every_digest = [each for each in latest_first if each.digests is None]
+    for_listed_digests = [each for each in latest_first if each.digests is not None]
+    waivable = [names_of_all_requirements(policy), *([requirement.name] for requirement in policy.requirements)]
+    found = (_find_exception(group, policy, names) for group in (for_every_digest, for_listed_digests) for names in waivable)
+    return list(dict.fromkeys(filter(None, found)))
 
 
 def apply_exceptions(
