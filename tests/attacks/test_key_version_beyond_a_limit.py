@@ -1,4 +1,4 @@
-"""A rotation, or a name that cannot be fetched, makes Sigward overlook what counts against one version."""
+"""Attacks 33 and 35: after many rotations, or while a name is not fetched, what counts against a version is overlooked."""
 
 import pytest
 

@@ -64,7 +64,7 @@ class VerifiedPiece(Struct, frozen=True):
         at_limit = next((each for each in refusals if each.reason.code is Code.LIMIT_EXCEEDED), None)
         if has_signer or at_limit is None or self.evidence.format is Format.COSIGN_SIGNATURE:
             return None
-        return Gap(self.evidence.origin, at_limit.reason, is_final=True, hides_attestations=True)
+        return Gap(str(self.evidence.origin), at_limit.reason, is_final=True, hides_attestations=True)
 
     def lacks_payload(self, verifiers: Iterable[EvidenceVerifier]) -> bool:
         """Whether one of these authorities cannot verify the piece: its payload was dropped, and no source has resent it."""
