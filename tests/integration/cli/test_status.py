@@ -43,6 +43,16 @@ async def test_the_json_output_has_the_documented_fields(api: ApiServer, tmp_pat
     assert document["leader"] == "sigward-operator-1"
 
 
+async def test_of_hundreds_of_exceptions_the_text_shows_those_with_a_problem(api: ApiServer, tmp_path: Path) -> None:
+    for number in range(100):
+        api.put("trustexceptions", seen(dict(policies.exception(f"postponed-{number}").value), reason="Active", images=1))
+    api.put("trustexceptions", seen(dict(policies.exception("wrong").value), "False", "NoEffect"))
+    done = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
+    assert done.out.count("postponed-") == 19
+    assert "81 more without a problem" in done.out
+    assert "NoEffect: details" in done.out
+
+
 async def test_an_invalid_policy_is_exit_code_1(api: ApiServer, tmp_path: Path) -> None:
     broken = seen(dict(policies.policy_document(policies.spec(), "broken").value), "False", "InvalidPolicy")
     api.put("clustertrustpolicies", broken)

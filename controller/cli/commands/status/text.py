@@ -20,6 +20,7 @@ from controller.output.tree import Branch, Field, Mark, draw
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}
 _SKIPPED: Final = "the policy is valid, but the API server skips the webhook"
+_MAX_PLAIN_EXCEPTIONS: Final = 20
 _MAX_NAMES: Final = 3
 _IN_METRICS: Final = (
     "whether each Pod has current policies, feeds and certificates, the size of its lists, rejected credentials, and "
@@ -75,6 +76,7 @@ def _branches(document: status_models.Status, workloads: status_models.FailingWo
             children = tuple(
                 _resource_branch(resource, caveat, is_old=is_old, has_list=workloads is not None) for resource in resources
             )
+            children = _without_surplus_exceptions(resources, children)
             yield Branch(f"{title}: {len(resources)}{caveat if is_old else ''}", children=children)
         elif kind == "ClusterTrustPolicy":
             yield Branch(f"{title}: none", Mark.WARN)
@@ -165,6 +167,25 @@ def _pod_branch(pod: status_models.Running) -> Branch:
     texts = {"node": pod.node, "why": pod.why, "next": pod.next, "policies": policies}
     fields = tuple(Field(name, text, no_wrap=text.startswith("kubectl ")) for name, text in texts.items() if text)
     return Branch(f"{pod.name} ({pod.component})", Mark.GOOD if pod.ready and not pod.why else Mark.BAD, fields)
+
+
+def _without_surplus_exceptions(
+    resources: Sequence[status_models.Resource], branches: Sequence[Branch]
+) -> tuple[Branch, ...]:
+    """Count the exceptions without a problem beyond the first ones. One postponed vulnerability can add hundreds."""
+    plain = [
+        position
+        for position, each in enumerate(resources)
+        if each.kind == "TrustException" and not (each.warning or each.mistakes)
+        if each.ready == "True" or each.reason == "Expired"
+    ]
+    hidden = set(plain[_MAX_PLAIN_EXCEPTIONS:])
+    more = (
+        [Branch(f"{len(hidden)} more without a problem: kubectl get trustexceptions lists them", Mark.NOTE)]
+        if hidden
+        else []
+    )
+    return (*(each for position, each in enumerate(branches) if position not in hidden), *more)
 
 
 def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: bool, has_list: bool) -> Branch:
