@@ -9,7 +9,7 @@ from typing import Final
 
 from bench import replicas
 from bench.cluster import Cluster, avoid_own_pauses, running_cluster
-from bench.growth import drain, pairs, sizes
+from bench.growth import commands, drain, pairs, sizes
 from bench.table import Row, print_table
 
 _PARTS: Final[dict[str, tuple[Callable[[Cluster, Sequence[int]], AsyncIterator[Row]], Sequence[int]]]] = {
@@ -22,6 +22,8 @@ _PARTS: Final[dict[str, tuple[Callable[[Cluster, Sequence[int]], AsyncIterator[R
     "verify": (pairs.verify, (10, 100, 1000)),
     "prune": (pairs.prune, (10, 100, 1000)),
     "jobs": (pairs.jobs, (10, 200, 2000)),
+    "pods": (commands.pods, (10, 200, 2000)),
+    "files": (commands.files, (10, 200, 2000)),
     "drain": (drain.drain, (10, 100, 1000)),
     "replicas": (lambda _cluster, _sizes: replicas.rows(), ()),
     "images": (sizes.images, (10, 100, 1000, 10_000, 100_000)),

@@ -480,3 +480,10 @@
   test: tests/integration/tools/test_import_and_pinning.py::test_a_deployment_and_its_pod_get_the_same_verdict
 - reason: In Audit mode, verify --running passed workloads that Enforce pins and then refuses. The exit status is 1 instead of 0.
   test: tests/integration/operator/agreement/test_exempt_tag.py::test_audit_mode_predicts_the_refusals_of_enforce_mode
+- reason: Postponing one vulnerability of a base image could use up all exceptions, and left none for an emergency.
+  differences: |
+    settings: limits.exceptions: default: released 256, present 1024
+- reason: A value of attestationBytes above 64Mi had no effect, unless two other limits were raised as well.
+  test: tests/integration/gate/test_large_documents.py::test_raising_attestation_bytes_alone_admits_a_larger_sbom
+- reason: prune kept the password of a credential helper after it had expired, and exited with 3.
+  test: tests/integration/cli/test_credential_helpers.py::test_prune_continues_after_the_password_of_the_helper_has_expired

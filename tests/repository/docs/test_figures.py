@@ -27,14 +27,24 @@ def figure(page: str, pattern: str) -> float:
         (SIZING, r"about ([\d,]+) requests per second", RATE.format(3)),
         (SIZING, r"about ([\d,]+) with ten", RATE.format(10)),
         (SIZING, r"about (\d+) ms of CPU time", SBOM_MILLISECONDS),
-        (SIZING, r"memory, idle \| (\d+) MiB", r"in cluster, idle .* <= (\d+) MiB"),
-        (SIZING, r"scan and provenance \| (\d+) MiB", r"ordinary images \| .* <= (\d+) MiB"),
+        (SIZING, r"the measured peak was (\d+) MiB", r"its peak .* \| (\d+) MiB"),
         (README, r"([\d.]+) GHz", r"([\d.]+) GHz"),
         (SIZING, r"([\d.]+) GHz", r"([\d.]+) GHz"),
     ],
 )
 def test_a_repeated_figure_agrees_with_the_benchmarks(page: str, stated: str, measured: str) -> None:
     assert figure(page, stated) == pytest.approx(figure(BENCHMARKS, measured), rel=ROUNDING)
+
+
+@pytest.mark.parametrize(
+    ("stated", "budget"),
+    [
+        (r"memory, idle \| (\d+) MiB", r"idle replica in a cluster may use (\d+) MiB"),
+        (r"scan and provenance \| (\d+) MiB", r"ordinary images \| <= (\d+) MiB"),
+    ],
+)
+def test_a_maximum_in_sizing_is_a_budget(stated: str, budget: str) -> None:
+    assert figure(SIZING, stated) == figure("bench/methods.md", budget)
 
 
 @pytest.mark.parametrize("millicores", [100, 500])
