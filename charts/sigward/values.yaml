@@ -286,8 +286,8 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
-# CPU and memory of a webhook replica. It uses at most 140 MiB when idle. With keyless signatures, SBOMs, scans and provenance,
-# it levels off below 600 MiB, and remembers the results of about 4,500 images. The rest is for requests and downloads.
+# CPU and memory of a webhook replica. The defaults suit policies that check only signatures. For SBOMs and scans, see
+# "Sizing" in the manual.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}

@@ -451,6 +451,13 @@ rules:
   - apiGroups: [openreports.io]
     resources: [reports]
     verbs: [create, delete, list, patch]
+  # To warn of other webhooks that would keep Sigward from starting after all Pods are lost.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get]
   # To compare the webhook configurations with the chart's version.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]

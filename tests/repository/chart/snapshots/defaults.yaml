@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-9e7080d1
+  name: sigward-check-242ea678
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check
@@ -709,6 +709,13 @@ rules:
   - apiGroups: [openreports.io]
     resources: [reports]
     verbs: [create, delete, list, patch]
+  # To warn of other webhooks that would keep Sigward from starting after all Pods are lost.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get]
   # To compare the webhook configurations with the chart's version, and to write caBundle with its own field manager.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]

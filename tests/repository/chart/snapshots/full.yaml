@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-a37a41bf
+  name: gate-check-767a5b4d
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check
@@ -909,6 +909,13 @@ rules:
   - apiGroups: [openreports.io]
     resources: [reports]
     verbs: [create, delete, list, patch]
+  # To warn of other webhooks that would keep Sigward from starting after all Pods are lost.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get]
   # To compare the webhook configurations with the chart's version, and to write caBundle with its own field manager.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]

@@ -100,7 +100,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-c8dec6f7
+  name: sigward-check-e49dbec1
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check
@@ -484,6 +484,13 @@ rules:
   - apiGroups: [openreports.io]
     resources: [reports]
     verbs: [create, delete, list, patch]
+  # To warn of other webhooks that would keep Sigward from starting after all Pods are lost.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get]
   # To compare the webhook configurations with the chart's version, and to write caBundle with its own field manager.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
