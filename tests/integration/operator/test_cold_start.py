@@ -10,7 +10,7 @@ import pytest
 from controller.base.structs import replace
 from controller.operator.cold_start import watch
 from controller.operator.process import OperatorProcess
-from tests.support.drivers.cluster import NAMESPACE, operating
+from tests.support.drivers.cluster import NAMESPACE, operating, replica_deployment
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.apiserver import ApiServer
@@ -61,6 +61,16 @@ async def test_the_warning_has_both_remedies_and_changes_no_exit_status(api: Api
     after = await status(api, tmp_path)
     assert "mpod.kueue.test" in after.out
     assert after.code == before.code
+
+
+async def test_during_the_deadlock_the_first_lines_name_the_runbook(api: ApiServer, tmp_path: Path) -> None:
+    put(api, [*Case(()).sigward(), *KUEUE.objects()])
+    error = 'Internal error occurred: failed calling webhook "mpod.kueue.test": no endpoints available'
+    deployment = api.get("deployments", "sigward", OWN) or {}
+    api.put("deployments", {**deployment, "status": replica_deployment(3, 0, error)["status"]})
+    done = await status(api, tmp_path)
+    assert done.code == 1
+    assert "this may be a deadlock" in " ".join(done.out.partition("\n\n")[0].split())
 
 
 @pytest.mark.parametrize("name", ["a circle of three", "two others wait for each other"])

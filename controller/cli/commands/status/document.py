@@ -84,6 +84,8 @@ def _describe_replicas(overview: "Overview") -> status_models.Replicas | None:
     if count is None:
         return None
     why, step = (count.problem.why, count.problem.next) if count.problem else ("", "")
+    if count.wanted and not count.ready and overview.cold_start_risks and "failed calling webhook" in why:
+        step = doubts.END_DEADLOCK
     return status_models.Replicas(wanted=count.wanted, ready=count.ready, why=why, next=step)
 
 

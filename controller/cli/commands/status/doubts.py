@@ -9,6 +9,7 @@ if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
 UNFINISHED: Final = "the operator has not yet evaluated all workloads with the current policies"
+END_DEADLOCK: Final = "this may be a deadlock: follow 'Sigward and another add-on wait for each other' in the manual"
 _WEBHOOK_PARTS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations", "configmap", "open start")
 """The parts of the overview that show whether the webhook is intact.
 

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from controller.base.errors import Code
 from controller.base.wording import first_few
-from controller.cli.commands.status import caveats, deadlines_text, workloads_text
+from controller.cli.commands.status import caveats, deadlines_text, doubts, workloads_text
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
 from controller.inspection.cluster.pod_alerts import AlertCause
@@ -210,6 +210,8 @@ def _problems(document: Status, workloads: FailingWorkloads | None, cluster_flag
     yield _Problem("replicas not ready", len(unready), step)
     lacking = document.replicas.wanted - document.replicas.ready if document.replicas else 0
     step = f"see why Pods are missing: `kubectl{cluster_flags} describe replicasets -n {document.namespace}`"
+    if document.replicas and document.replicas.next == doubts.END_DEADLOCK:
+        step = doubts.END_DEADLOCK
     yield _Problem("replicas missing", max(lacking - len(unready), 0), step)
 
     yield _Problem("webhooks that do not receive everything", len(document.let_past), "run the repair commands below")
