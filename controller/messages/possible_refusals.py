@@ -3,6 +3,8 @@
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from msgspec import Struct
+
 from controller.json_models.output_models import LeftOut, PossibleRefusal
 from controller.messages.sanitize import clean
 
@@ -12,6 +14,13 @@ NAMED_WITHOUT_PODS: Final = 8
 _LONGEST_TEXT: Final = 512
 _MAX_NOTES: Final = 10
 _ADVICE: Final = "check which image the Pod's owner or the injecting webhook names, and replace it there"
+
+
+class WithoutPods(Struct, frozen=True):
+    """The workloads of a namespace for `without_pods_note`: their number, and the first ones as `Kind namespace/name`."""
+
+    count: int
+    first: tuple[str, ...]
 
 
 def possible_refusal(namespace: str, workload: str, owner: str, image: str, why: str) -> PossibleRefusal:

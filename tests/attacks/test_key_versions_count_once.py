@@ -167,7 +167,7 @@ async def test_a_requester_does_not_approve_after_retiring_their_listed_version(
     async with FaultyRegistry() as registry:
         release, own = Release(registry), "hashivault://release/1"
         compile_alone = release.cluster.compile
-        release.cluster.compile = lambda documents: compile_alone([*documents, *vault_listing(2, **{own: answer})])
+        release.cluster.compile = lambda documents: compile_alone([*documents, *vault_listing(2, **{own: answer})])  # type: ignore[method-assign]
         alice, team, _ = release.spec["authorities"]
         alice["keys"], team["keys"] = [{"kms": own}], [ALL, *team["keys"]]
         await release.request("alice")

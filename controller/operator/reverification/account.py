@@ -11,10 +11,10 @@ from typing import Final
 
 from controller.base.errors import Code, Reason
 from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
-from controller.messages.possible_refusals import KINDS_WITHOUT_DENIAL, NAMED_WITHOUT_PODS
+from controller.messages.possible_refusals import KINDS_WITHOUT_DENIAL, NAMED_WITHOUT_PODS, WithoutPods
 from controller.messages.sanitize import clip
 from controller.messages.states import image_state, worst
-from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING, WithoutPods
+from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING
 from controller.operator.reverification.running_digests import unconfirmed
 from controller.operator.reverification.table import NamespaceRows, Result
 from controller.policy.compile.compiled import Snapshot

@@ -26,6 +26,7 @@ from controller.json_models.status_models import (
     WorkloadCounts,
     WorkloadState,
 )
+from controller.messages.possible_refusals import WithoutPods
 from controller.policy.compile.compiled import Namespace
 
 REWRITE: Final = 60.0
@@ -58,13 +59,6 @@ class Basis(msgspec.Struct, frozen=True):
     namespaces: dict[str, str]
     annotation_limit: int
     pending: tuple[str, ...]
-
-
-class WithoutPods(msgspec.Struct, frozen=True):
-    """The workloads of a namespace for `without_pods_note`: their number, and the first ones as `Kind namespace/name`."""
-
-    count: int
-    first: tuple[str, ...]
 
 
 class WorkloadList(msgspec.Struct, frozen=True):

@@ -154,8 +154,8 @@ class Summaries:
             labels = {**namespace_labels, **dict(row.labels)}
             team = next((labels[key] for key in self._settings.reverification.owner_labels if key in labels), "")
             pod, workload, outlook = row.pod(name), part.workload_of(row.owner), None
-            template = part.rows.get(pod.owner_key[1]) if pod.has_built_in_owner else None
-            reports, observed = with_injected_marked(pod, template and template.pod(""), result.reports, result.observed)
+            owner = part.rows.get(pod.owner_key[1]) if pod.has_built_in_owner else None
+            reports, observed = with_injected_marked(pod, owner.pod("") if owner else None, result.reports, result.observed)
             if has_outlook(pod, has_template=workload in with_template):
                 outlook = outlook_of(pod, reports, observed, is_idle=is_idle)
             tally.add(pod, reports, workload, team, result.opinions, outlook)

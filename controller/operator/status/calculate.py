@@ -18,7 +18,7 @@ from controller.gate.feeds.state import FeedState, recorded_build
 from controller.json_models.output_models import PossibleRefusal
 from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
 from controller.kube.events import Regarding
-from controller.operator.reverification.failing_workloads import WithoutPods
+from controller.messages.possible_refusals import WithoutPods
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.field_types import describe_modes
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
