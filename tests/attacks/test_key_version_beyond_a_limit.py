@@ -10,11 +10,14 @@ from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.builders.evidence import signature
+from tests.support.builders.indexes import CLEAN, DENIED
 from tests.support.builders.key_versions import ALL_VERSIONS, vault_listing, version
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
+from tests.support.builders.stored_documents import DocumentBuilder, scanned
 from tests.support.drivers.gates import policy
 from tests.support.scenes.deadlines import World
+from tests.support.scenes.stored_documents import MANIFEST, stored_sbom_policy
 from tests.support.servers.registry import FaultyRegistry
 
 ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
@@ -45,6 +48,21 @@ async def test_a_failing_sbom_by_a_version_beyond_the_limit_is_not_overlooked(
         world.documents += [Document(document), *vault_listing(*range(1, 21))]
         report = await world.report()
     assert (report.verdict, reason_codes(report)) == ((Verdict.DENY, {expected}) if expected else (Verdict.ALLOW, set()))
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(10, Code.LIMIT_EXCEEDED), (100, Code.PACKAGE_DENIED)])
+async def test_a_failing_stored_document_by_a_version_beyond_the_limit_is_not_overlooked(limit: int, expected: Code) -> None:
+    async with FaultyRegistry() as registry:
+        documents, signer = DocumentBuilder(registry), Signer(registry)
+        image, _ = documents.platforms()
+        signer.sign(documents.attach(image, scanned(DENIED)), version(1))
+        signer.sign(documents.attach(image, scanned(CLEAN)), version(20))
+        written = stored_sbom_policy(MANIFEST, select="All")
+        written["spec"]["authorities"] = [{"name": "release", "keys": [ALL]}]
+        world = World(registry, image, limits=Limits(verifications=limit))
+        world.documents += [Document(written), *vault_listing(*range(1, 21))]
+        report = await world.report()
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {expected})
 
 
 def test_a_time_limit_that_the_next_rotation_would_lift_is_invalid() -> None:

@@ -29,6 +29,7 @@ from controller.verify.keys import fingerprint
 
 _UNKNOWN_SIGNER: Final = frozenset({Code.WRONG_KEY, Code.WRONG_FORMAT, Code.NO_CERTIFICATE, Code.CERTIFICATE_UNTRUSTED})
 """The codes with which the kinds of authorities refuse the signature of a key that they do not list."""
+_ONLY_SIGNATURES: Final = frozenset({Format.COSIGN_SIGNATURE, Format.NOTATION, Format.SIMPLE_SIGNING})
 
 VerificationResult = tuple[Verified, ...] | Refused | Undecided
 """The result of verifying a piece of evidence under an authority."""
@@ -62,7 +63,7 @@ class VerifiedPiece(Struct, frozen=True):
             each.predicate_type is not None for each in refusals
         )
         at_limit = next((each for each in refusals if each.reason.code is Code.LIMIT_EXCEEDED), None)
-        if has_signer or at_limit is None or self.evidence.format is Format.COSIGN_SIGNATURE:
+        if has_signer or at_limit is None or self.evidence.format in _ONLY_SIGNATURES:
             return None
         return Gap(str(self.evidence.origin), at_limit.reason, is_final=True, hides_attestations=True)
 
