@@ -82,7 +82,9 @@ def run(arguments: argparse.Namespace) -> int:
             # These flags collect their values only so that a repetition is noticed. Otherwise argparse would keep the last
             # value, and silently drop the signer or requirement of the first.
             if len(values) > 1:
-                expected = "one; a policy can have several"
+                expected = (
+                    "one file or directory with all policies" if name == "policy" else "one; a policy can have several"
+                )
                 raise Invalid(Code.INVALID_USAGE, "is given twice", field=_flag(name), expected=expected)
             fields[name] = values[0]
     # A batch of one entry, at position 0, with paths relative to the current directory.

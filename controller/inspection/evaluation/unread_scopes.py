@@ -3,6 +3,7 @@
 They may also be meant for these images. So only their `match` is read, and an image that it matches is undecided.
 """
 
+import os
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
@@ -32,7 +33,7 @@ Advice = Callable[[Unread], str]
 def advice_for_flag(file: Unread) -> str:
     """Advise the user of a command whose `--policy` may be repeated."""
     step = file.remedy or f"add --policy {file.path_to_add}"
-    return f"{step}; if it is for another cluster, pass files to --policy instead of the directory"
+    return f"{step}; if it is a backup or for another cluster, pass files to --policy instead of the directory"
 
 
 def advice_for_one_path(file: Unread) -> str:
@@ -41,10 +42,10 @@ def advice_for_one_path(file: Unread) -> str:
     return f"{step}; to leave it out, name a policy file instead of the directory"
 
 
-def advice_for_tests(file: Unread) -> str:
+def advice_for_tests(test_file: Path, file: Unread) -> str:
     """Advise the author of a test file."""
-    step = file.remedy or f"add {file.path_to_add} to `policies`, relative to the test file"
-    return f"{step}; if it is for another cluster, list files there instead of the directory"
+    step = file.remedy or f"add {os.path.relpath(file.path_to_add, test_file.parent)} to `policies`"
+    return f"{step}; if it is a backup or for another cluster, list files there instead of the directory"
 
 
 def as_error(doubt: Reason) -> Undecided:

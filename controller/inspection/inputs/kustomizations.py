@@ -77,6 +77,11 @@ def field_that_changes_policies(kustomization: object) -> str:
     return next((name for name, value in _lower_case_fields(kustomization).items() if value and name not in harmless), "")
 
 
+def namespace(kustomization: object) -> object:
+    """Return the namespace into which a Kustomization puts its objects; None if they keep their own."""
+    return _lower_case_fields(kustomization).get("namespace")
+
+
 def build_command(folder: Path) -> str:
     """Return the command that checks the images which the Kustomization in `folder` deploys."""
     return f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"

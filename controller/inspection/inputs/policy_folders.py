@@ -15,7 +15,7 @@ from controller.base.errors import Invalid
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.inputs.files import STANDARD_INPUT, read_file, read_policies
-from controller.inspection.inputs.unread_policies import Unread, find_unread
+from controller.inspection.inputs.unread_policies import IN_SUBDIRECTORY, Unread, find_unread
 from controller.policy.api.field_types import GROUP
 from controller.policy.api.files import (
     POLICY_KINDS,
@@ -56,11 +56,10 @@ def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
 def skipped_files(paths: Sequence[Path], sets: Sequence[Sequence[Document]], limits: Limits) -> list[Unread]:
     """Return the policies in and below `paths` that `read_sets` has not put into `sets`, such as hidden files."""
     files = {Path(document.origin.rpartition(":")[0]) for documents in sets for document in documents}
-    unread = find_unread([*paths, *files], limits, follows_kustomizations=False)
-    # These are in a hidden or linked directory, because `lint` reads all others.
+    unread = find_unread([*paths, *files], limits, reports_builds=False)
+    # `lint` reads all subdirectories that are neither hidden nor links.
     return [
-        replace(each, why="its directory is hidden or a link") if each.path_to_add != each.path and not each.remedy else each
-        for each in unread
+        replace(each, why="its directory is hidden or a link") if each.why == IN_SUBDIRECTORY else each for each in unread
     ]
 
 

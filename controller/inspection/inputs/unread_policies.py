@@ -20,7 +20,7 @@ from controller.base.units import KIB
 from controller.base.wording import first_few
 from controller.inspection.inputs import kustomizations
 from controller.policy.api.field_types import GROUP
-from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES, is_kustomization
+from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES, Document, is_kustomization
 
 if TYPE_CHECKING:
     from controller.policy.api import yaml_file
@@ -29,6 +29,7 @@ else:
 
 MAX_ENTRIES: Final = 100_000
 """Limits the search, because the directory may be a whole repository."""
+IN_SUBDIRECTORY: Final = "it is in a subdirectory"
 _MAX_LISTED_FILES: Final = 8
 _PEEKED_BYTES: Final = 64 * KIB
 """A file with another extension is parsed only if this much of its start names Sigward's API group."""
@@ -56,15 +57,13 @@ class Unread(Struct, frozen=True):
         return self.path.parent if _has_name_of_policy_file(self.path) else self.path
 
 
-def find_unread(paths: Sequence[Path], limits: Limits, *, follows_kustomizations: bool = True) -> list[Unread]:
-    """Return what is skipped in and below the directories among `paths`, or listed by their Kustomizations."""
-    search = _Search(paths, limits)
-    unread: list[Unread] = []
-    for root in filter(_is_directory, paths):
-        unread += search.below(root, root)
-        if follows_kustomizations:
-            unread += search.listed_in(root, root)
-    return unread
+def find_unread(paths: Sequence[Path], limits: Limits, *, reports_builds: bool = True) -> list[Unread]:
+    """Return what is skipped in and below the directories among `paths`, or listed by their Kustomizations.
+
+    With `reports_builds`, that includes each Kustomization that changes or fetches policies when it is built.
+    """
+    search = _Search(paths, limits, reports_builds=reports_builds)
+    return [each for root in filter(_is_directory, paths) for each in search.below(root, root)]
 
 
 def describe_unread(unread: Sequence[Unread]) -> str:
@@ -78,13 +77,15 @@ def describe_unread(unread: Sequence[Unread]) -> str:
 class _Search:
     """Visits each file and directory once, under whichever name. `paths` are those that Sigward reads."""
 
-    def __init__(self, paths: Sequence[Path], limits: Limits) -> None:
+    def __init__(self, paths: Sequence[Path], limits: Limits, *, reports_builds: bool) -> None:
         self._limits = limits
+        self._reports_builds = reports_builds
         self._entries_left = MAX_ENTRIES
         self._kustomizations: set[str] = set()
         # A file that is read may have a second name in a subdirectory, as in a mounted ConfigMap.
-        self._seen = {os.path.realpath(path) for path in paths if not _is_directory(path)}
-        self._seen.update(os.path.realpath(file) for path in paths for file in _files_read_in(path))
+        self._read = {os.path.realpath(path) for path in paths if not _is_directory(path)}
+        self._read.update(os.path.realpath(file) for path in paths for file in _files_read_in(path))
+        self._seen = set(self._read)
 
     def below(self, start: Path, root: Path, why: str = "") -> Iterator[Unread]:
         """Yield the unread policies at or below `start`, the nearest first. Links are followed."""
@@ -99,6 +100,11 @@ class _Search:
                     if _has_policy(path, self._limits):
                         yield Unread(path, why or _why_skipped(path), root)
                 elif _is_directory(path):
+                    # The Kustomization of an application may lie below the policies, too. Its patches change none.
+                    listed = list(self._listed_in(path, root)) if path == start or self._builds_on_read(path, set()) else []
+                    yield from listed
+                    if any(each.remedy for each in listed):
+                        continue  # its other files may be patches, which no command accepts as policies
                     # Neither Git's own data nor the earlier versions of a mounted ConfigMap are meant as policies.
                     entries = sorted(each for each in path.iterdir() if each.name != ".git" and each.name[:2] != "..")
                     self._entries_left -= len(entries)
@@ -112,27 +118,48 @@ class _Search:
                 if may_hold_policies and path.name != "lost+found":  # only root may list this directory of a volume
                     yield Unread(path, f"it cannot be read ({error.strerror})", root, "make it readable")
 
-    def listed_in(self, folder: Path, root: Path) -> Iterator[Unread]:
+    def _listed_in(self, folder: Path, root: Path) -> Iterator[Unread]:
         """Yield the unread policies that the Kustomization in `folder` lists, and itself if it may change or fetch any."""
+        if (real := os.path.realpath(folder)) in self._kustomizations:
+            return
+        self._kustomizations.add(real)
+        remedy = f"use the output of `kustomize build {shlex.quote(str(folder))}` as the policy file"
+        for file, value in self._kustomizations_in(folder):
+            field = kustomizations.field_that_changes_policies(value) or self._field_that_moves_policies(value)
+            if field and self._reports_builds:
+                why = f"Sigward does not build a Kustomization, and its `{field}` may change policies"
+                yield Unread(file, why, root, remedy)
+            for entry in kustomizations.sources(value):
+                path = Path(os.path.normpath(folder / entry))
+                if os.path.exists(path):  # noqa: PTH110 - `Path.exists` raises for a name that is no path
+                    yield from self.below(path, root, f"only {file} lists it")
+                    yield from self._listed_in(path, root)
+                elif self._reports_builds:
+                    yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, remedy)
+
+    def _kustomizations_in(self, folder: Path) -> Iterator[tuple[Path, dict[str, Any]]]:
         for file in (folder / name for name in KUSTOMIZATION_FILES):
-            if (real := os.path.realpath(file)) in self._kustomizations:
-                continue
-            self._kustomizations.add(real)
-            remedy = f"use the output of `kustomize build {shlex.quote(str(root))}` as the policy file"
             for value in _parse(file, self._limits):
-                if not isinstance(value, dict) or not is_kustomization(value, str(file)):
-                    continue
-                if field := kustomizations.field_that_changes_policies(value):
-                    yield Unread(
-                        file, f"Sigward does not build a Kustomization, and its `{field}` may change policies", root, remedy
-                    )
-                for entry in kustomizations.sources(value):
-                    path = Path(os.path.normpath(folder / entry))
-                    if os.path.exists(path):  # noqa: PTH110 - `Path.exists` raises for a name that is no path
-                        yield from self.below(path, root, f"only {file} lists it")
-                        yield from self.listed_in(path, root)
-                    else:
-                        yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, remedy)
+                if isinstance(value, dict) and is_kustomization(value, str(file)):
+                    yield file, value
+
+    def _builds_on_read(self, path: Path, visited: set[str]) -> bool:
+        """Whether `path` is a file that Sigward reads, or an overlay that lists one, directly or through other overlays."""
+        if (real := os.path.realpath(path)) in visited:
+            return False
+        visited.add(real)
+        entries = (entry for _, value in self._kustomizations_in(path) for entry in kustomizations.sources(value))
+        return real in self._read or any(
+            self._builds_on_read(path / each, visited) for each in entries if each.isprintable()
+        )
+
+    def _field_that_moves_policies(self, kustomization: dict[str, Any]) -> str:
+        """Return `namespace` if that field puts a TrustPolicy, as Sigward has read it, into another namespace."""
+        if not (namespace := kustomizations.namespace(kustomization)):
+            return ""
+        values = (value for file in self._read for value in _parse(Path(file), self._limits) if isinstance(value, dict))
+        policies = [Document(value) for value in values if value.get("kind") == "TrustPolicy"]
+        return "namespace" if any(policy.namespace != namespace for policy in policies) else ""
 
 
 def _is_directory(path: Path) -> bool:
@@ -152,7 +179,7 @@ def _has_name_of_policy_file(file: Path) -> bool:
 
 def _why_skipped(file: Path) -> str:
     if _has_name_of_policy_file(file):
-        return "it is in a subdirectory"
+        return IN_SUBDIRECTORY
     return "it is hidden" if file.name.startswith(".") else "its name does not end in .yaml, .yml or .json"
 
 
@@ -169,7 +196,10 @@ def _has_policy(file: Path, limits: Limits) -> bool:
             names_kind = names_kind or _POLICY_KIND.search(text) is not None
             if not has_suffix:
                 break
-    return names_group and ((has_suffix and names_kind) or any(map(_is_policy, _parse(file, limits))))
+    if not names_group:
+        return False
+    documents = _parse(file, limits)
+    return any(map(_is_policy, documents)) if documents else has_suffix and names_kind
 
 
 def _parse(file: Path, limits: Limits) -> list[Any]:

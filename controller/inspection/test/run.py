@@ -10,6 +10,7 @@ import asyncio
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -157,7 +158,8 @@ class _Runner:
             snapshot = self._snapshots_by_record_and_time[key]
         reports = asyncio.run(self._evaluate(case, subjects, snapshot, source, time))
         result = compare(self._file.path, case, reports, time, folder)
-        self._unread = self._unread or UnreadPolicies(self._policy_paths, snapshot, self._settings, advice_for_tests)
+        advice = partial(advice_for_tests, self._file.path)
+        self._unread = self._unread or UnreadPolicies(self._policy_paths, snapshot, self._settings, advice)
         self._unread.use_namespaces_of(snapshot)
         if doubt := self._unread.doubt_about(subjects, reports):
             status = "Undecided" if result.status == "Passed" else result.status

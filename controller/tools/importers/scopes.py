@@ -226,7 +226,7 @@ def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) ->
 
 def _left_out_note(node: Node, glob: str, naming: Naming, *, is_all: bool) -> Note:
     """Say which names a pattern does not exempt although the original does, and what to write instead."""
-    advice = "put the repository into match.excludeImages, or write a TrustException"
+    advice = "write a TrustException for the digest, or exempt every tag of the repository with match.excludeImages"
     if "@" in glob:
         problem = "an exemption for a digest applies to a pinned Pod, but not to its Deployment if that names only the tag"
         advice = "write the digest into the workload"

@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from controller.cli import COMMANDS, load_command
 from controller.cli.inputs.argument_parser import Parser
+from controller.inspection.evaluation.unread_scopes import advice_for_tests
 from controller.inspection.inputs import unread_policies
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
@@ -110,6 +112,18 @@ def _listed(_: pytest.MonkeyPatch) -> None:
     write("shared/leak.yaml", REVOCATION)
 
 
+def _overlay(_: pytest.MonkeyPatch) -> None:
+    write("policies/kustomization.yaml", {"resources": ["release.yaml"]})
+    write("policies/overlays/common/kustomization.yaml", {"resources": ["../.."]})
+    write("policies/overlays/production/kustomization.yaml", {"resources": ["../common"], "patches": [{"patch": "[]"}]})
+
+
+def _moved(_: pytest.MonkeyPatch) -> None:
+    own = policy("own", match={"images": ["other.example/**"]}, authorities=[authority("release", KEY)])
+    write("policies/own.yaml", own | {"kind": "TrustPolicy", "metadata": {"name": "own", "namespace": "shop"}})
+    write("policies/kustomization.yaml", {"resources": ["own.yaml"], "namespace": "default"})
+
+
 def _crowded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unread_policies, "MAX_ENTRIES", 3)
     for name in "abc":
@@ -142,6 +156,8 @@ SKIPPED: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
     "listed by a Kustomization": _listed,
     "remote resource": lambda _: write("policies/kustomization.yaml", {"resources": ["https://git.example/policies"]}),
     "patches": lambda _: write("policies/kustomization.yaml", {"patches": [{"patch": "[]"}]}),
+    "overlay": _overlay,
+    "namespace": _moved,
     "too many entries": _crowded,
     "no permission": _forbidden,
 }
@@ -163,17 +179,31 @@ async def test_the_advised_flag_applies_the_policy(project: Project, path: str) 
     assert (await project.run("verify", *entry["next"].partition(";")[0].split()[1:])).code == 1
 
 
+async def test_a_patch_is_not_advised_as_a_policy(project: Project) -> None:
+    write("policies/production/kustomization.yaml", {"resources": ["../release.yaml"], "patches": [{"path": "patch.yaml"}]})
+    write("policies/production/patch.yaml", project.policy | {"spec": {"mode": "Warn"}})
+    (entry,) = (await project.run("verify", "-o", "json")).document["leftOut"]
+    assert "kustomize build policies/production" in entry["next"]
+
+
+def test_the_advised_path_is_relative_to_the_test_file() -> None:
+    file = unread_policies.Unread(Path("policies/revoked/leak.yaml"), "", Path("policies"))
+    assert advice_for_tests(Path("policies/tests/web.test.yaml"), file).startswith("add ../revoked to `policies`;")
+
+
 async def test_files_without_another_policy_change_nothing(project: Project) -> None:
     write("policies/README.md", f"Revoke a key like this:\n\n```json\n{json.dumps(REVOCATION)}\n```\n")
     write("policies/release.yaml~", project.policy)
     write("policies/.git/leak.yaml", REVOCATION)
-    write("policies/kustomization.yaml", {"resources": ["release.yaml"], "commonAnnotations": {"a": "b"}})
+    write("policies/kustomization.yaml", {"resources": ["release.yaml"], "namespace": "sigward-system"})
+    write("policies/.github/workflows/ci.yaml", {"run": f"cat > leak.yaml <<END\n{yaml.safe_dump(REVOCATION)}END"})
+    write("policies/apps/web/kustomization.yaml", {"resources": ["."], "patches": [{"patch": "[]"}]})
     assert [(await project.run(command)).code for command in ("verify", "verify-file", "tree")] == [0, 0, 0]
 
 
-async def test_a_policy_for_other_images_matters_only_for_files(project: Project) -> None:
+async def test_a_policy_for_other_images_matters_only_for_files_and_prune(project: Project) -> None:
     write("policies/a/other.yaml", requirement(images=["other.example/**"]))
-    assert [(await project.run(command)).code for command in ("verify", "tree", "prune", "verify-file")] == [0, 0, 1, 3]
+    assert [(await project.run(command)).code for command in ("verify", "tree", "prune", "verify-file")] == [0, 0, 3, 3]
 
 
 async def test_a_refusal_of_a_file_stays_a_refusal(project: Project) -> None:
@@ -204,7 +234,9 @@ async def test_an_unread_revocation_keeps_its_selectors(project: Project) -> Non
     assert (await project.run("verify")).code == 0
 
 
-@pytest.mark.parametrize("reason", ["hidden file", "hidden directory", "another extension", "linked directory"])
+@pytest.mark.parametrize(
+    "reason", ["hidden file", "hidden directory", "another extension", "linked directory", "listed by a Kustomization"]
+)
 @pytest.mark.usefixtures("project")
 async def test_lint_names_what_it_skips(reason: str, monkeypatch: pytest.MonkeyPatch) -> None:
     write("policies/a/second.yaml", requirement())

@@ -147,7 +147,7 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: There is no image, or the policies cannot be used.
     """
     images = _read_images(arguments.images, arguments.policy or ())
-    job, policies = _read_job(arguments), read_visible_policies(arguments, images)
+    job, policies = _read_job(arguments), read_visible_policies(arguments)
     results: list[PrunedImage] = []
     if job and arguments.plan:
         plan, problems = asyncio.run(_plan(images, policies, job, arguments))

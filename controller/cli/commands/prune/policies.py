@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-from collections.abc import Sequence
 
 from msgspec import Struct, field
 
@@ -28,7 +27,7 @@ class Policies(Struct):
     Attributes:
         clusters: Those of each cluster that has responded.
         first: The first of these clusters, for the JSON document.
-        errors: The other clusters, or a skipped policy file that matches an image.
+        errors: The other clusters, or a skipped policy file.
         why_incomplete: Why some policies are unknown; empty if all were read.
     """
 
@@ -51,7 +50,7 @@ class Policies(Struct):
         return every[0].model_copy(update={"registries": registries, "second_opinion": strictest.second_opinion})
 
 
-def read_visible_policies(arguments: argparse.Namespace, images: Sequence[str]) -> Policies:
+def read_visible_policies(arguments: argparse.Namespace) -> Policies:
     """Read the files of `--policy`, or else the clusters.
 
     Raises:
@@ -63,7 +62,8 @@ def read_visible_policies(arguments: argparse.Namespace, images: Sequence[str]) 
         settings = options.settings(arguments)
         snapshot = session.compile_files(arguments.policy, CommandRoots(settings), fetches_feeds=False)
         policies = Policies([ClusterPolicies("", settings, snapshot)])
-        if doubt := UnreadPolicies(arguments.policy, snapshot, settings).doubt_about_names(images):
+        # A policy for other images may read scans from the same repository.
+        if doubt := UnreadPolicies(arguments.policy, snapshot, settings).doubt_about_files():
             policies.errors.append(JobProblem("Error", f"{doubt.message}: {doubt.advice}"))
             policies.why_incomplete = "a policy file was skipped"
         return policies
