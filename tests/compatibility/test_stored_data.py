@@ -66,7 +66,7 @@ def test_the_list_of_failing_workloads_is_read_whole(release: Release) -> None:
 def test_the_deadlines_are_read_whole(release: Release) -> None:
     config_map = stored.read(release.folder)["deadlines"]
     (written,) = json.loads(gzip.decompress(base64.b64decode(config_map["binaryData"]["deadlines.json.gz"])))["entries"]
-    (read,) = msgspec.to_builtins(stored_deadlines.decode(config_map))["entries"]
+    (read,) = json.loads(msgspec.json.encode(stored_deadlines.decode(config_map)))["entries"]
     assert "shop/excepted" in read["image"]
     assert written.items() <= read.items()
 
