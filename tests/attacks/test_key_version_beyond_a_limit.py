@@ -15,7 +15,7 @@ from tests.support.builders.key_versions import ALL_VERSIONS, vault_listing, ver
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.builders.stored_documents import DocumentBuilder, scanned
-from tests.support.drivers.gates import policy
+from tests.support.drivers.gates import authority, policy
 from tests.support.scenes.deadlines import World
 from tests.support.scenes.stored_documents import MANIFEST, stored_sbom_policy
 from tests.support.servers.registry import FaultyRegistry
@@ -23,6 +23,7 @@ from tests.support.servers.registry import FaultyRegistry
 ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
 
 
+@pytest.mark.parametrize("has_other_authority", [False, True])
 @pytest.mark.parametrize(
     ("limit", "failing_by", "has_clean", "expected"),
     [
@@ -33,7 +34,7 @@ ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
     ],
 )
 async def test_a_failing_sbom_by_a_version_beyond_the_limit_is_not_overlooked(
-    limit: int, failing_by: int | None, expected: Code | None, *, has_clean: bool
+    limit: int, failing_by: int | None, expected: Code | None, *, has_clean: bool, has_other_authority: bool
 ) -> None:
     async with FaultyRegistry() as registry:
         world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=limit))
@@ -42,9 +43,17 @@ async def test_a_failing_sbom_by_a_version_beyond_the_limit_is_not_overlooked(
         for number, package in ((failing_by, "event-stream@3.3.6"), (has_clean and 20, "koa@2.0.0")):
             if number:
                 signer.attest(world.image, version(number), predicate_type=CYCLONEDX, predicate=syft_cyclonedx(package))
-        sbom = {"select": "All", "packages": {"deny": ["pkg:npm/event-stream"]}}
-        require = [{"name": "signed", "signature": {}}, {"name": "sbom", "sbom": sbom}]
-        document = policy(authorities=[{"name": "release", "keys": [ALL]}], require=require)
+        # The other authority verifies the failing SBOM at once, but only for the requirement of a signature.
+        authorities = [
+            {"name": "release", "keys": [ALL]},
+            *([authority("legacy", version(1))] if has_other_authority else []),
+        ]
+        sbom = {"select": "All", "of": ["release"], "packages": {"deny": ["pkg:npm/event-stream"]}}
+        require = [
+            {"name": "signed", "signature": {"of": [each["name"] for each in authorities]}},
+            {"name": "sbom", "sbom": sbom},
+        ]
+        document = policy(authorities=authorities, require=require)
         world.documents += [Document(document), *vault_listing(*range(1, 21))]
         report = await world.report()
     assert (report.verdict, reason_codes(report)) == ((Verdict.DENY, {expected}) if expected else (Verdict.ALLOW, set()))

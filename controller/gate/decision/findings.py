@@ -179,7 +179,8 @@ class Findings(Struct, frozen=True):
             if is_own:
                 gaps += evidence.gaps
                 if policy.rotating_keys:  # rotations alone can move a failing document's key beyond `limits.verifications`
-                    gaps += tuple(filter(None, (piece.gap_of_untried_keys(policy.verifiers) for piece in evidence.pieces)))
+                    verifiers = policy.document_verifiers(requirement_name)
+                    gaps += tuple(filter(None, (piece.gap_of_untried_keys(verifiers) for piece in evidence.pieces)))
                 unreadable += evidence.unreadable
                 unused_documents = evidence.unused_documents + unused_documents
         platforms = [

@@ -134,7 +134,8 @@ def _documents_in(
                     pieces[piece.evidence.id] = piece
             gaps += evidence.gaps
             if task.policy.rotating_keys:  # as for attestations, in `Findings.for_requirement`
-                gaps += filter(None, (piece.gap_of_untried_keys(task.policy.verifiers) for piece in evidence.pieces))
+                verifiers = task.policy.document_verifiers(task.requirement.name)
+                gaps += filter(None, (piece.gap_of_untried_keys(verifiers) for piece in evidence.pieces))
             unused_documents += evidence.unused_documents
     documents = replace(findings, pieces=tuple(pieces.values()), gaps=tuple(gaps))
     return VerifiedEvidence(

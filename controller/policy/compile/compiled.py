@@ -347,6 +347,13 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         """The places that each requirement needs, by its name."""
         return {requirement.name: places_of(requirement.rule, self.authorities) for requirement in self.requirements}
 
+    def document_verifiers(self, requirement_name: str) -> list[EvidenceVerifier]:
+        """Return the verifiers of the documents that a requirement evaluates; none if it asks only for a signature."""
+        rule = next(each.rule for each in self.requirements if each.name == requirement_name)
+        if not isinstance(rule, CompiledAttestation):
+            return []
+        return [each.verifier for each in rule.wrapped_authorities or (self.authorities[index] for index in rule.of)]
+
     def accepts(self, location: Location) -> bool:
         """Whether the evidence in the repository of a location counts for the policy."""
         return not location.is_signature_repository or location.repository in self.repositories
