@@ -8,6 +8,7 @@ import re
 import shlex
 from collections import deque
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -20,7 +21,7 @@ from controller.base.units import KIB
 from controller.base.wording import first_few
 from controller.inspection.inputs import kustomizations
 from controller.policy.api.field_types import GROUP
-from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES, Document, is_kustomization
+from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES, is_kustomization, read_directory
 
 if TYPE_CHECKING:
     from controller.policy.api import yaml_file
@@ -63,7 +64,11 @@ def find_unread(paths: Sequence[Path], limits: Limits, *, reports_builds: bool =
     With `reports_builds`, that includes each Kustomization that changes or fetches policies when it is built.
     """
     search = _Search(paths, limits, reports_builds=reports_builds)
-    return [each for root in filter(_is_directory, paths) for each in search.below(root, root)]
+    unread: list[Unread] = []
+    for root in filter(_is_directory, paths):
+        unread += search.below(root, root)
+        unread += search.listed_in(root, root)  # `below` skips a root that lies below an earlier one
+    return unread
 
 
 def describe_unread(unread: Sequence[Unread]) -> str:
@@ -86,6 +91,8 @@ class _Search:
         self._read = {os.path.realpath(path) for path in paths if not _is_directory(path)}
         self._read.update(os.path.realpath(file) for path in paths for file in _files_read_in(path))
         self._seen = set(self._read)
+        self._read_files_by_path: dict[str, frozenset[str]] = {}
+        self._namespaces_in = cache(partial(_namespaces_of_policies, limits))
 
     def below(self, start: Path, root: Path, why: str = "") -> Iterator[Unread]:
         """Yield the unread policies at or below `start`, the nearest first. Links are followed."""
@@ -101,7 +108,7 @@ class _Search:
                         yield Unread(path, why or _why_skipped(path), root)
                 elif _is_directory(path):
                     # The Kustomization of an application may lie below the policies, too. Its patches change none.
-                    listed = list(self._listed_in(path, root)) if path == start or self._builds_on_read(path, set()) else []
+                    listed = list(self.listed_in(path, root)) if path == start or self._read_files_at(path) else []
                     yield from listed
                     if any(each.remedy for each in listed):
                         continue  # its other files may be patches, which no command accepts as policies
@@ -118,14 +125,14 @@ class _Search:
                 if may_hold_policies and path.name != "lost+found":  # only root may list this directory of a volume
                     yield Unread(path, f"it cannot be read ({error.strerror})", root, "make it readable")
 
-    def _listed_in(self, folder: Path, root: Path) -> Iterator[Unread]:
+    def listed_in(self, folder: Path, root: Path) -> Iterator[Unread]:
         """Yield the unread policies that the Kustomization in `folder` lists, and itself if it may change or fetch any."""
         if (real := os.path.realpath(folder)) in self._kustomizations:
             return
         self._kustomizations.add(real)
         remedy = f"use the output of `kustomize build {shlex.quote(str(folder))}` as the policy file"
         for file, value in self._kustomizations_in(folder):
-            field = kustomizations.field_that_changes_policies(value) or self._field_that_moves_policies(value)
+            field = kustomizations.field_that_changes_policies(value) or self._field_that_moves_policies(folder, value)
             if field and self._reports_builds:
                 why = f"Sigward does not build a Kustomization, and its `{field}` may change policies"
                 yield Unread(file, why, root, remedy)
@@ -133,7 +140,7 @@ class _Search:
                 path = Path(os.path.normpath(folder / entry))
                 if os.path.exists(path):  # noqa: PTH110 - `Path.exists` raises for a name that is no path
                     yield from self.below(path, root, f"only {file} lists it")
-                    yield from self._listed_in(path, root)
+                    yield from self.listed_in(path, root)
                 elif self._reports_builds:
                     yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, remedy)
 
@@ -143,23 +150,29 @@ class _Search:
                 if isinstance(value, dict) and is_kustomization(value, str(file)):
                     yield file, value
 
-    def _builds_on_read(self, path: Path, visited: set[str]) -> bool:
-        """Whether `path` is a file that Sigward reads, or an overlay that lists one, directly or through other overlays."""
-        if (real := os.path.realpath(path)) in visited:
-            return False
-        visited.add(real)
-        entries = (entry for _, value in self._kustomizations_in(path) for entry in kustomizations.sources(value))
-        return real in self._read or any(
-            self._builds_on_read(path / each, visited) for each in entries if each.isprintable()
-        )
+    def _read_files_at(self, path: Path) -> frozenset[str]:
+        """Return the files at `path` that Sigward reads: the file itself, or those that a Kustomization builds on."""
+        real = os.path.realpath(path)
+        if real not in self._read_files_by_path:
+            self._read_files_by_path[real] = frozenset({real} & self._read)  # this also ends a loop of overlays
+            entries = (entry for _, value in self._kustomizations_in(path) for entry in kustomizations.sources(value))
+            listed = [self._read_files_at(path / entry) for entry in entries if entry.isprintable()]
+            self._read_files_by_path[real] = self._read_files_by_path[real].union(*listed)
+        return self._read_files_by_path[real]
 
-    def _field_that_moves_policies(self, kustomization: dict[str, Any]) -> str:
+    def _field_that_moves_policies(self, folder: Path, kustomization: dict[str, Any]) -> str:
         """Return `namespace` if that field puts a TrustPolicy, as Sigward has read it, into another namespace."""
         if not (namespace := kustomizations.namespace(kustomization)):
             return ""
-        values = (value for file in self._read for value in _parse(Path(file), self._limits) if isinstance(value, dict))
-        policies = [Document(value) for value in values if value.get("kind") == "TrustPolicy"]
-        return "namespace" if any(policy.namespace != namespace for policy in policies) else ""
+        written = (each for file in self._read_files_at(folder) for each in self._namespaces_in(file))
+        return "namespace" if any(each != namespace for each in written) else ""
+
+
+def _namespaces_of_policies(limits: Limits, file: str) -> set[str]:
+    try:
+        return {each.namespace for each in read_directory(Path(file), limits).documents if each.kind == "TrustPolicy"}
+    except Invalid:  # reading the policies reports this
+        return set()
 
 
 def _is_directory(path: Path) -> bool:
@@ -214,10 +227,10 @@ def _parse(file: Path, limits: Limits) -> list[Any]:
 
 
 def _is_policy(value: Any) -> bool:
-    """Whether a document is a policy, or a list with one."""
+    """Whether a document is a policy, or a list or an OpenShift Template with one."""
     if not isinstance(value, dict):
         return False
-    items = value.get("items")
+    items = value.get("items") or value.get("objects")
     return str(value.get("kind")).removesuffix("List") in POLICY_KINDS or (
         isinstance(items, list) and any(map(_is_policy, items))
     )

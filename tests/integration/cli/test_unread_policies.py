@@ -120,7 +120,8 @@ def _overlay(_: pytest.MonkeyPatch) -> None:
 
 def _moved(_: pytest.MonkeyPatch) -> None:
     own = policy("own", match={"images": ["other.example/**"]}, authorities=[authority("release", KEY)])
-    write("policies/own.yaml", own | {"kind": "TrustPolicy", "metadata": {"name": "own", "namespace": "shop"}})
+    own |= {"kind": "TrustPolicy", "metadata": {"name": "own", "namespace": "shop"}}
+    write("policies/own.yaml", {"apiVersion": "v1", "kind": "List", "items": [own]})
     write("policies/kustomization.yaml", {"resources": ["own.yaml"], "namespace": "default"})
 
 
@@ -152,6 +153,7 @@ SKIPPED: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
     "escaped slash": lambda _: write("policies/a/leak.json", json.dumps(REVOCATION).replace("/v1", "\\/v1")),
     "anchored kind": lambda _: write("policies/a/leak.yaml", json.dumps(REVOCATION).replace('"kind": ', '"kind": &a ')),
     "syntax error": lambda _: write("policies/a/leak.yaml", json.dumps(REVOCATION)[:-1]),
+    "template": lambda _: write("policies/a/leak.yaml", {"kind": "Template", "objects": [REVOCATION]}),
     "linked directory": _linked,
     "listed by a Kustomization": _listed,
     "remote resource": lambda _: write("policies/kustomization.yaml", {"resources": ["https://git.example/policies"]}),
@@ -184,6 +186,18 @@ async def test_a_patch_is_not_advised_as_a_policy(project: Project) -> None:
     write("policies/production/patch.yaml", project.policy | {"spec": {"mode": "Warn"}})
     (entry,) = (await project.run("verify", "-o", "json")).document["leftOut"]
     assert "kustomize build policies/production" in entry["next"]
+
+
+async def test_a_namespace_moves_only_the_listed_policies(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    _moved(monkeypatch)
+    write("policies/kustomization.yaml", {"resources": ["release.yaml"], "namespace": "default"})
+    assert (await project.run("verify")).code == 0
+
+
+async def test_the_kustomization_of_a_nested_directory_is_followed(project: Project) -> None:
+    write("policies/production/kustomization.yaml", {"resources": ["../../shared/leak.yaml"]})
+    write("shared/leak.yaml", REVOCATION)
+    assert (await project.run("verify", "--policy=policies/production")).code == 3
 
 
 def test_the_advised_path_is_relative_to_the_test_file() -> None:
