@@ -118,6 +118,11 @@ async def read_running(
     unknown = {
         key: pods_by_owner.pop(key) for key, group in list(pods_by_owner.items()) if not any(p.subjects for p in group)
     }
+    omissions += [
+        left_out.workloads(f"{kind} {namespace}/{name}: its Pods are refused for an injected image whose name is not known")
+        for (namespace, kind, name), group in unknown.items()
+        if any(pod.waiting and pod.refusal for pod in group)
+    ]
     omissions += without_pods_note(
         [
             f"{kind} {namespace}/{name}"

@@ -157,6 +157,14 @@ async def test_a_refused_gateway_is_listed_with_its_image_until_it_starts(instal
         assert (await site.command("verify", "--running")).code == 0
 
 
+async def test_a_refused_gateway_whose_image_name_is_shortened_does_not_pass(install: Install) -> None:
+    async with install("deployment", gateway) as site:
+        replace_image(site.cluster, str(site.cluster.push("long" * 30, is_signed=False).reference))
+        await site.cluster.lose_pod(site.webhook, "deployment")
+        done = await site.command("verify", "--running")
+        assert (done.code, "whose name is not known" in words(done.out)) == (3, True)
+
+
 @pytest.mark.parametrize(("form", "situation"), [("statefulset", sidecar), ("job", sidecar), ("daemonset", gateway)])
 async def test_status_has_the_note_of_the_commands_on_a_workload_without_pods(
     install: Install, form: str, situation: Situation
