@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
-from controller.base.model.kms import KMS_PREFIXES, rotating_key_name
+from controller.base.model.kms import KMS_PREFIXES
 from controller.inspection.inputs.flag_policy import read_key
 from controller.inspection.keys.revocation import revoking_policy
 from controller.output import exit_codes
@@ -58,6 +58,7 @@ def _check_flags(arguments: argparse.Namespace) -> None:
         raise Invalid(Code.INVALID_USAGE, f"does not work with {_FLAG}", field="--output", expected="only --key")
     if any(value.startswith(KMS_PREFIXES) for value in arguments.key):
         expected = "a file: export the key with `cosign public-key --key REFERENCE > cosign.pub`"
-        if any(map(rotating_key_name, arguments.key)):  # cosign would export the newest version, which may be another one
+        # cosign exports only the newest version of a key in Vault, which may be another one.
+        if any(value.startswith(("hashivault://", "openbao://")) for value in arguments.key):
             expected = "a file with the public key of the leaked version, from `vault read transit/keys/KEY`"
         raise Invalid(Code.INVALID_USAGE, "reads no key from a KMS", field=_FLAG, expected=expected)

@@ -36,7 +36,9 @@ def check(policy: LintedPolicy, revoked_keys: RevokedKeys, now: float, soon: flo
         yield from _check_kms_keys(policy, authority, field)
         keys = revoked_keys.unretired_keys(policy.compiled, policy.compiled.authorities[index], now)
         yield from _check_own_revocations(policy, keys, field)
-        yield from _check_expiry(policy, keys, field, now, soon)
+        # A key in a KMS is not fetched for this check. Without a time limit, it counts as the successor of expired keys.
+        has_successor = any(key.kms and not key.not_after and not key.not_before for key in authority.keys or ())
+        yield from _check_expiry(policy, keys, field, now, soon, has_successor=has_successor)
     # Pass on the warnings from compiling the policy: unused authorities, and signers that two authorities share.
     for warning in policy.compiled.warnings:
         # The state of a key in its KMS is not a mistake in the policy. The policy's status shows it.
@@ -138,13 +140,13 @@ def _check_own_revocations(policy: LintedPolicy, keys: Sequence[TrustedKey], fie
 
 
 def _check_expiry(
-    policy: LintedPolicy, keys: Sequence[TrustedKey], field: str, now: float, soon: float
+    policy: LintedPolicy, keys: Sequence[TrustedKey], field: str, now: float, soon: float, *, has_successor: bool
 ) -> Iterator[LintFinding]:
     """Report expired keys and trust anchors. They matter less if the authority also has a key that is valid for longer."""
     report_until = now + soon
-    has_lasting_key = any(key.until is None or key.until > report_until for key in keys)
+    has_lasting_key = has_successor or any(key.until is None or key.until > report_until for key in keys)
     for key in keys:
-        if key.until is None or key.until > report_until:
+        if key.until is None or key.until > report_until or (has_successor and key.until <= now):
             continue
         if key.until > now:
             rule = "trust-ends-soon"

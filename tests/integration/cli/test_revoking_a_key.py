@@ -76,9 +76,10 @@ async def test_the_revocations_of_two_keys_do_not_replace_each_other(tmp_path: P
         (RELEASE.public_pem, ("--running",), "--running: does not work"),
         (RELEASE.public_pem, ("--print-policy",), "--print-policy: does not work"),
         (RELEASE.public_pem, ("-o", "html"), "--output: does not work"),
-        (RELEASE.public_pem, ("--key", "hashivault://release"), "cosign public-key"),
+        (RELEASE.public_pem, ("--key", "awskms:///alias/release"), "cosign public-key"),
+        (RELEASE.public_pem, ("--key", "hashivault://release/2"), "vault read"),
     ],
-    ids=["private", "empty", "several", "running", "policy", "html", "kms"],
+    ids=["private", "empty", "several", "running", "policy", "html", "kms", "vault"],
 )
 async def test_no_revocation_is_printed_for_wrong_input(
     tmp_path: Path, content: str, flags: tuple[str, ...], problem: str
