@@ -89,7 +89,9 @@ def run(arguments: argparse.Namespace) -> int:
     findings = _lint_folders(documents_by_folder, settings, arguments)
     unread = policy_folders.skipped_files(arguments.policy, documents_by_folder, settings.limits)
     for file in unread:
-        note(f"{file.path} was not checked, because {file.why}: {file.remedy or 'name it as an argument, or remove it'}")
+        note(
+            f"{file.path} was not checked, because {file.why}: {file.way_to_read or 'name it as an argument, or remove it'}"
+        )
 
     failing_severities = {LintSeverity.ERROR, LintSeverity.WARNING} if arguments.strict else {LintSeverity.ERROR}
     failing = [

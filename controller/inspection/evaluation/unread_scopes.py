@@ -32,19 +32,19 @@ Advice = Callable[[Unread], str]
 
 def advice_for_flag(file: Unread) -> str:
     """Advise the user of a command whose `--policy` may be repeated."""
-    step = file.remedy or f"add --policy {file.path_to_add}"
+    step = file.way_to_read or f"add --policy {file.path_to_add}"
     return f"{step}; if it is a backup or for another cluster, pass files to --policy instead of the directory"
 
 
 def advice_for_one_path(file: Unread) -> str:
     """Advise the user of `verify-file` or `batch`, where the policies have a single path."""
-    step = file.remedy or f"move its policies into a YAML file directly in {file.root}"
+    step = file.way_to_read or f"move its policies into a YAML file directly in {file.root}"
     return f"{step}; to leave it out, name a policy file instead of the directory"
 
 
 def advice_for_tests(test_file: Path, file: Unread) -> str:
     """Advise the author of a test file."""
-    step = file.remedy or f"add {os.path.relpath(file.path_to_add, test_file.parent)} to `policies`"
+    step = file.way_to_read or f"add {os.path.relpath(file.path_to_add, test_file.parent)} to `policies`"
     return f"{step}; if it is a backup or for another cluster, list files there instead of the directory"
 
 
@@ -156,7 +156,7 @@ def _not_applied(file: Unread) -> str:
 
 def _read_scopes(file: Unread, read: Snapshot, settings: Settings) -> _Scopes:
     """Compile the policies of a file, except copies of policies that are read. An invalid policy keeps its scope."""
-    if file.remedy:
+    if file.way_to_read:
         return _Scopes(file, None)
     try:
         documents = read_directory(file.path, settings.limits).documents

@@ -44,13 +44,13 @@ class Unread(Struct, frozen=True):
         path: The file or directory.
         why: Why it is skipped, such as `it is in a subdirectory`.
         root: The directory that the user has named.
-        remedy: Only if its policies cannot be known: what to do about it.
+        way_to_read: Only if its policies cannot be known: what the user can do to have them read.
     """
 
     path: Path
     why: str
     root: Path
-    remedy: str = ""
+    way_to_read: str = ""
 
     @property
     def path_to_add(self) -> Path:
@@ -110,7 +110,7 @@ class _Search:
                     # The Kustomization of an application may lie below the policies, too. Its patches change none.
                     listed = list(self.listed_in(path, root)) if path == start or self._read_files_at(path) else []
                     yield from listed
-                    if any(each.remedy for each in listed):
+                    if any(each.way_to_read for each in listed):
                         continue  # its other files may be patches, which no command accepts as policies
                     # Neither Git's own data nor the earlier versions of a mounted ConfigMap are meant as policies.
                     entries = sorted(each for each in path.iterdir() if each.name != ".git" and each.name[:2] != "..")
@@ -130,19 +130,19 @@ class _Search:
         if (real := os.path.realpath(folder)) in self._kustomizations:
             return
         self._kustomizations.add(real)
-        remedy = f"use the output of `kustomize build {shlex.quote(str(folder))}` as the policy file"
+        way_to_read = f"use the output of `kustomize build {shlex.quote(str(folder))}` as the policy file"
         for file, value in self._kustomizations_in(folder):
             field = kustomizations.field_that_changes_policies(value) or self._field_that_moves_policies(folder, value)
             if field and self._reports_builds:
                 why = f"Sigward does not build a Kustomization, and its `{field}` may change policies"
-                yield Unread(file, why, root, remedy)
+                yield Unread(file, why, root, way_to_read)
             for entry in kustomizations.sources(value):
                 path = Path(os.path.normpath(folder / entry))
                 if os.path.exists(path):  # noqa: PTH110 - `Path.exists` raises for a name that is no path
                     yield from self.below(path, root, f"only {file} lists it")
                     yield from self.listed_in(path, root)
                 elif self._reports_builds:
-                    yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, remedy)
+                    yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, way_to_read)
 
     def _kustomizations_in(self, folder: Path) -> Iterator[tuple[Path, dict[str, Any]]]:
         for file in (folder / name for name in KUSTOMIZATION_FILES):
