@@ -20,7 +20,7 @@ from tests.support.drivers.gates import local
 from tests.support.drivers.webhook import Webhook
 from tests.support.signers.keys import signing_key
 
-_TO_WRITE = "or write a TrustException"
+_TO_WRITE = "write a TrustException for the digest"
 _NO_LOG = {"verifyInTransparencyLog": False}
 
 
