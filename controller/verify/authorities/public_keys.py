@@ -12,6 +12,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain
+from operator import is_not
 from typing import TYPE_CHECKING, Final
 
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
@@ -249,7 +250,7 @@ class KeyedAuthority:
             hinted_key = self._by_hint.get(hint)
             keys_to_try: Iterable[NamedKey] = self._keys
             if hinted_key:
-                keys_to_try = chain([hinted_key], (other for other in self._keys if other is not hinted_key))
+                keys_to_try = chain([hinted_key], filter(partial(is_not, hinted_key), self._keys))
             for trusted_key in keys_to_try:
                 if trusted_key not in signers and trusted_key.key.verifies(signature, message):
                     signers[trusted_key] = signature
