@@ -24,9 +24,9 @@ from controller.policy.api.field_types import GROUP
 from controller.policy.api.files import KUSTOMIZATION_FILES, POLICY_KINDS, SUFFIXES, is_kustomization, read_directory
 
 if TYPE_CHECKING:
-    from controller.policy.api import yaml_file
+    from controller.inspection.inputs import manifest_text
 else:
-    yaml_file = on_demand.module("controller.policy.api.yaml_file")
+    manifest_text = on_demand.module("controller.inspection.inputs.manifest_text")
 
 MAX_ENTRIES: Final = 100_000
 """Limits the search, because the directory may be a whole repository."""
@@ -61,13 +61,18 @@ class Unread(Struct, frozen=True):
 def find_unread(paths: Sequence[Path], limits: Limits, *, reports_builds: bool = True) -> list[Unread]:
     """Return what is skipped in and below the directories among `paths`, or listed by their Kustomizations.
 
-    With `reports_builds`, that includes each Kustomization that changes or fetches policies when it is built.
+    With `reports_builds`, that includes each Kustomization that may change or fetch policies when it is built.
     """
     search = _Search(paths, limits, reports_builds=reports_builds)
     unread: list[Unread] = []
     for root in filter(_is_directory, paths):
-        unread += search.below(root, root)
-        unread += search.listed_in(root, root)  # `below` skips a root that lies below an earlier one
+        try:
+            unread += search.below(root, root)
+            unread += search.listed_in(root, root)  # `below` skips a root that lies below an earlier one
+        except RecursionError:
+            unread.append(Unread(root, "its Kustomizations are nested too deeply", root, "use fewer levels"))
+        if reports_builds:
+            unread += search.take_unparsed(root)
     return unread
 
 
@@ -87,6 +92,7 @@ class _Search:
         self._reports_builds = reports_builds
         self._entries_left = MAX_ENTRIES
         self._kustomizations: set[str] = set()
+        self._unparsed: dict[Path, str] = {}
         # A file that is read may have a second name in a subdirectory, as in a mounted ConfigMap.
         self._read = {os.path.realpath(path) for path in paths if not _is_directory(path)}
         self._read.update(os.path.realpath(file) for path in paths for file in _files_read_in(path))
@@ -144,9 +150,19 @@ class _Search:
                 elif self._reports_builds:
                     yield Unread(file, f"it lists {entry[:120]}, which is not a local file", root, way_to_read)
 
+    def take_unparsed(self, root: Path) -> list[Unread]:
+        """Return the Kustomizations that could not be parsed since the last call. Any of them may change policies."""
+        unparsed, self._unparsed = self._unparsed, {}
+        return [Unread(file, f"it cannot be parsed ({problem})", root, "correct it") for file, problem in unparsed.items()]
+
     def _kustomizations_in(self, folder: Path) -> Iterator[tuple[Path, dict[str, Any]]]:
         for file in (folder / name for name in KUSTOMIZATION_FILES):
-            for value in _parse(file, self._limits):
+            try:
+                values = _parse(file, self._limits)
+            except Invalid as error:
+                self._unparsed[file] = error.reason.message
+                continue
+            for value in values:
                 if isinstance(value, dict) and is_kustomization(value, str(file)):
                     yield file, value
 
@@ -211,18 +227,25 @@ def _has_policy(file: Path, limits: Limits) -> bool:
                 break
     if not names_group:
         return False
-    documents = _parse(file, limits)
+    try:
+        documents = _parse(file, limits)
+    except Invalid:
+        documents = []
     return any(map(_is_policy, documents)) if documents else has_suffix and names_kind
 
 
 def _parse(file: Path, limits: Limits) -> list[Any]:
-    """Return the documents in a file; none if it is not YAML or JSON."""
+    """Return the documents in a file, if it can be opened. Like kubectl and Kustomize, this accepts merge keys and tags.
+
+    Raises:
+        Invalid: The file is not YAML or JSON, or exceeds a limit.
+    """
     try:
         if not file_status.is_file(file):  # reading a pipe might never end
             return []
         with file.open("rb") as stream:
-            return [each.value for each in yaml_file.read(stream.read(limits.policy_file_bytes + 1), str(file), limits)]
-    except (Invalid, OSError):
+            return [each.value for each in manifest_text.read(stream.read(limits.policy_file_bytes + 1), str(file), limits)]
+    except OSError:
         return []
 
 

@@ -118,6 +118,16 @@ def _overlay(_: pytest.MonkeyPatch) -> None:
     write("policies/overlays/production/kustomization.yaml", {"resources": ["../common"], "patches": [{"patch": "[]"}]})
 
 
+def _overlay_with(text: str) -> Callable[[pytest.MonkeyPatch], None]:
+    return lambda _: write("policies/production/kustomization.yaml", f"resources: [../release.yaml]\n{text}\n")
+
+
+def _long_chain(_: pytest.MonkeyPatch) -> None:
+    write("policies/kustomization.yaml", {"resources": ["../0"]})
+    for number in range(600):  # more than Python's stack holds
+        write(f"{number}/kustomization.yaml", {"resources": [f"../{number + 1}"]})
+
+
 def _moved(_: pytest.MonkeyPatch) -> None:
     own = policy("own", match={"images": ["other.example/**"]}, authorities=[authority("release", KEY)])
     own |= {"kind": "TrustPolicy", "metadata": {"name": "own", "namespace": "shop"}}
@@ -159,6 +169,9 @@ SKIPPED: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
     "remote resource": lambda _: write("policies/kustomization.yaml", {"resources": ["https://git.example/policies"]}),
     "patches": lambda _: write("policies/kustomization.yaml", {"patches": [{"patch": "[]"}]}),
     "overlay": _overlay,
+    "overlay with a merge key": _overlay_with("patches: [&first {patch: '[]'}, {<<: *first}]"),
+    "overlay that cannot be parsed": _overlay_with("patches: ["),
+    "long chain of Kustomizations": _long_chain,
     "namespace": _moved,
     "too many entries": _crowded,
     "no permission": _forbidden,
@@ -212,6 +225,7 @@ async def test_files_without_another_policy_change_nothing(project: Project) -> 
     write("policies/kustomization.yaml", {"resources": ["release.yaml"], "namespace": "sigward-system"})
     write("policies/.github/workflows/ci.yaml", {"run": f"cat > leak.yaml <<END\n{yaml.safe_dump(REVOCATION)}END"})
     write("policies/apps/web/kustomization.yaml", {"resources": ["."], "patches": [{"patch": "[]"}]})
+    write("policies/apps/api/kustomization.yaml", "patches: [&first {patch: '[]'}, {<<: *first}]")
     assert [(await project.run(command)).code for command in ("verify", "verify-file", "tree")] == [0, 0, 0]
 
 
