@@ -1,14 +1,18 @@
 """Attacks 33 and 35: after many rotations, or while a name is not fetched, what counts against a version is overlooked."""
 
+from functools import partial
+
 import pytest
 
 from controller.base.errors import Code, Reason
 from controller.base.settings import Limits
 from controller.gate.decision.report import Verdict
 from controller.policy.api.files import Document
-from controller.policy.api.predicate_types import CYCLONEDX
+from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, VULN
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
+from controller.tools.demo.signing_keys import SigningKey
+from tests.support.builders import scans
 from tests.support.builders.evidence import signature
 from tests.support.builders.indexes import CLEAN, DENIED
 from tests.support.builders.key_versions import ALL_VERSIONS, vault_listing, version
@@ -21,6 +25,8 @@ from tests.support.scenes.stored_documents import MANIFEST, stored_sbom_policy
 from tests.support.servers.registry import FaultyRegistry
 
 ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
+SCANNER = SigningKey.generate()
+WITH_SCANNER = [{"name": "release", "keys": [ALL]}, authority("scanner", SCANNER)]
 
 
 @pytest.mark.parametrize("has_other_authority", [False, True])
@@ -72,6 +78,41 @@ async def test_a_failing_stored_document_by_a_version_beyond_the_limit_is_not_ov
         world.documents += [Document(written), *vault_listing(*range(1, 21))]
         report = await world.report()
     assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {expected})
+
+
+@pytest.mark.parametrize(
+    ("limit", "is_withdrawn", "expected"),
+    [(10, True, Verdict.DENY), (100, True, Verdict.DENY), (10, False, Verdict.ALLOW)],
+)
+async def test_a_withdrawn_suppression_by_a_version_beyond_the_limit_is_not_overlooked(
+    limit: int, expected: Verdict, *, is_withdrawn: bool
+) -> None:
+    async with FaultyRegistry() as registry:
+        world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=limit))
+        attest = partial(Signer(registry).attest, world.image)
+        products = [{"@id": scans.product(world.image.digest)}]
+        # The newest version suppresses the scan's finding. The scan itself is beyond the limit for `release`, but no VEX.
+        attest(SCANNER, predicate_type=VULN, predicate=scans.predicate(scans.trivy(scans.trivy_vulnerability())))
+        attest(version(20), predicate_type=OPENVEX, predicate=scans.openvex(scans.vex_statement(products=products)))
+        if is_withdrawn:
+            affected = scans.vex_statement("affected", products=products, action_statement="update")
+            later = scans.openvex(affected, timestamp="2026-11-21T10:00:00Z")
+            attest(version(1), predicate_type=OPENVEX, predicate=later)
+        require = [{"name": "cves", "vulnerabilities": {"of": ["scanner"], "vex": {"of": ["release"]}}}]
+        world.documents += [Document(policy(authorities=WITH_SCANNER, require=require)), *vault_listing(*range(1, 21))]
+        assert (await world.report()).verdict is expected
+
+
+async def test_a_verified_scan_is_not_taken_for_an_sbom_beyond_the_limit() -> None:
+    async with FaultyRegistry() as registry:
+        world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=10))
+        attest = partial(Signer(registry).attest, world.image)
+        attest(SCANNER, predicate_type=VULN, predicate=scans.predicate(scans.trivy()))
+        attest(version(20), predicate_type=CYCLONEDX, predicate=syft_cyclonedx("koa@2.0.0"))
+        sbom = {"select": "All", "of": ["release"], "packages": {"deny": ["pkg:npm/event-stream"]}}
+        require = [{"name": "cves", "vulnerabilities": {"of": ["scanner"]}}, {"name": "sbom", "sbom": sbom}]
+        world.documents += [Document(policy(authorities=WITH_SCANNER, require=require)), *vault_listing(*range(1, 21))]
+        assert (await world.report()).verdict is Verdict.ALLOW
 
 
 def test_a_time_limit_that_the_next_rotation_would_lift_is_invalid() -> None:

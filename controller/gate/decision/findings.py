@@ -21,6 +21,7 @@ from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Depth
 from controller.gate.decision.revoked_signers import RevokedSigners, revoking_policy
+from controller.policy.api.predicate_types import matches_type
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.predicates.image_config import ConfigResult
@@ -67,6 +68,12 @@ class VerifiedPiece(Struct, frozen=True):
             return None
         return Gap(str(self.evidence.origin), at_limit.reason, is_final=True, hides_attestations=True)
 
+    def may_have_type(self, types: Sequence[str], verifiers: Iterable[EvidenceVerifier]) -> bool:
+        """Whether the piece may have one of the predicate types. Its own is known once any of `verifiers` accepts it."""
+        results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
+        known = {fact.predicate_type for result in results if isinstance(result, tuple) for fact in result} - {""}
+        return not known or any(matches_type(own, required) for own in known for required in types)
+
     def lacks_payload(self, verifiers: Iterable[EvidenceVerifier]) -> bool:
         """Whether one of these authorities cannot verify the piece: its payload was dropped, and no source has resent it."""
         results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
@@ -84,6 +91,21 @@ class VerifiedEvidence(Struct, frozen=True):
     unreadable: tuple[Gap, ...] = ()
     unused_documents: tuple[UnusedDocument, ...] = ()
     deleted: tuple[str, ...] = ()
+
+    def gaps_for(self, policy: CompiledPolicy, requirement_name: str) -> tuple[Gap, ...]:
+        """Return `gaps`, and one for each piece that may be a document of the requirement by a key that was not tried.
+
+        Rotations alone can move a failing document's key beyond `limits.verifications`.
+        """
+        if not policy.rotating_keys:
+            return self.gaps
+        untried = {
+            piece.evidence.id: gap
+            for types, verifiers in policy.document_readers(requirement_name)
+            for piece in self.pieces
+            if (gap := piece.gap_of_untried_keys(verifiers)) and piece.may_have_type(types, policy.verifiers)
+        }
+        return (*self.gaps, *untried.values())
 
 
 class Findings(Struct, frozen=True):
@@ -177,10 +199,7 @@ class Findings(Struct, frozen=True):
                 if piece.evidence.defect is None or piece.may_be_trusted(policy.verifiers):
                     pieces.setdefault(piece.evidence.id, piece)
             if is_own:
-                gaps += evidence.gaps
-                if policy.rotating_keys:  # rotations alone can move a failing document's key beyond `limits.verifications`
-                    verifiers = policy.document_verifiers(requirement_name)
-                    gaps += tuple(filter(None, (piece.gap_of_untried_keys(verifiers) for piece in evidence.pieces)))
+                gaps += evidence.gaps_for(policy, requirement_name)
                 unreadable += evidence.unreadable
                 unused_documents = evidence.unused_documents + unused_documents
         platforms = [

@@ -132,10 +132,7 @@ def _documents_in(
             for piece in evidence.pieces:
                 if piece.evidence.defect is None or piece.may_be_trusted(task.policy.verifiers):
                     pieces[piece.evidence.id] = piece
-            gaps += evidence.gaps
-            if task.policy.rotating_keys:  # as for attestations, in `Findings.for_requirement`
-                verifiers = task.policy.document_verifiers(task.requirement.name)
-                gaps += filter(None, (piece.gap_of_untried_keys(verifiers) for piece in evidence.pieces))
+            gaps += evidence.gaps_for(task.policy, task.requirement.name)
             unused_documents += evidence.unused_documents
     documents = replace(findings, pieces=tuple(pieces.values()), gaps=tuple(gaps))
     return VerifiedEvidence(
