@@ -36,8 +36,13 @@ def check(policy: LintedPolicy, revoked_keys: RevokedKeys, now: float, soon: flo
         yield from _check_kms_keys(policy, authority, field)
         keys = revoked_keys.unretired_keys(policy.compiled, policy.compiled.authorities[index], now)
         yield from _check_own_revocations(policy, keys, field)
-        # A key in a KMS is not fetched for this check. Without a time limit, it counts as the successor of expired keys.
-        has_successor = any(key.kms and not key.not_after and not key.not_before for key in authority.keys or ())
+        # A key in a KMS is not fetched for this check. If it stays valid, it counts as the successor of expired keys.
+        has_successor = any(
+            (not key.not_before or key.not_before.timestamp() <= now)
+            and (not key.not_after or key.not_after.timestamp() > now + soon)
+            for key in authority.keys or ()
+            if key.kms
+        )
         yield from _check_expiry(policy, keys, field, now, soon, has_successor=has_successor)
     # Pass on the warnings from compiling the policy: unused authorities, and signers that two authorities share.
     for warning in policy.compiled.warnings:

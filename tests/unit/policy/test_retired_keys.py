@@ -57,7 +57,15 @@ def test_only_a_valid_successor_silences_the_warnings(old: str, new: str, revoke
         assert with_successor >= alone & {"Expiring", "key-revoked", "trust-ended"}
 
 
-@pytest.mark.parametrize(("limit", "is_silent"), [({}, True), ({"notAfter": PAST}, False)])
+@pytest.mark.parametrize(
+    ("limit", "is_silent"),
+    [
+        ({}, True),
+        ({"notBefore": PAST, "notAfter": "2099-01-01T00:00:00Z"}, True),
+        ({"notAfter": PAST}, False),
+        ({"notBefore": SOON}, False),
+    ],
+)
 @pytest.mark.parametrize("name", ["hashivault://release/2", "hashivault://release/*"])
 def test_a_key_in_a_kms_is_a_successor_for_lint(name: str, limit: dict[str, str], *, is_silent: bool) -> None:
     written = policy(authorities=[{"name": "ci", "keys": [{"kms": name, **limit}, key("release", notAfter=PAST)]}])
