@@ -110,8 +110,9 @@ def run(arguments: argparse.Namespace) -> int:
         failures += [junit.JunitCase(str(each.path), "not checked", junit.UNDECIDED, each.why) for each in unread]
         # Without a failure, write one passing case: CI systems fail a job whose report has no test.
         junit.write(arguments.junit, "lint", failures or [junit.JunitCase(group="lint", name="policies")])
+    summary = _summary(findings, len(unread))
     if arguments.output in options.CI_FORMATS:
-        ci_output.print_annotations(map(_annotation, findings), _summary(findings), arguments.output)
+        ci_output.print_annotations(map(_annotation, findings), summary, arguments.output)
         return code
     linted = [
         output_models.Linted(
@@ -126,7 +127,7 @@ def run(arguments: argparse.Namespace) -> int:
         )
         for finding in findings
     ]
-    print_result(output_models.Lint(version=1, exit_code=code, findings=linted), _text(findings), arguments)
+    print_result(output_models.Lint(version=1, exit_code=code, findings=linted), _text(findings, summary), arguments)
     return code
 
 
@@ -175,7 +176,7 @@ def _annotation(finding: LintFinding) -> Annotation:
     return Annotation(_LEVELS[finding.severity], finding.rule, message, *ci_output.location(finding.origin))
 
 
-def _text(findings: Sequence[LintFinding]) -> str:
+def _text(findings: Sequence[LintFinding], summary: str) -> str:
     parts = []
     for finding in findings:
         fields = [Field("at", f"{finding.origin}: {finding.field}" if finding.field else finding.origin)]
@@ -184,14 +185,16 @@ def _text(findings: Sequence[LintFinding]) -> str:
         fields += [Field("why", finding.why), Field("do", finding.fix)]
         title = f"{finding.resource}: {finding.rule}"
         parts.append(draw(Branch(title, _MARKS[finding.severity], tuple(fields)), style()))
-    return "\n\n".join([*parts, _summary(findings)])
+    return "\n\n".join([*parts, summary])
 
 
-def _summary(findings: Sequence[LintFinding]) -> str:
+def _summary(findings: Sequence[LintFinding], unread_files: int) -> str:
     counts = []
     for severity in LintSeverity:
         count = sum(finding.severity is severity for finding in findings)
         if count:
             plural = "s" if count > 1 and severity is not LintSeverity.INFO else ""
             counts.append(f"{count} {severity.lower()}{plural}")
+    if unread_files:
+        counts.append(f"{unread_files} file{'s' if unread_files > 1 else ''} not checked")
     return ", ".join(counts) or "nothing to correct"

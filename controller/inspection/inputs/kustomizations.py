@@ -82,6 +82,11 @@ def namespace(kustomization: object) -> object:
     return _lower_case_fields(kustomization).get("namespace")
 
 
+def is_component(kustomization: object) -> bool:
+    """Whether a Kustomization is a Component, which changes the resources of another one."""
+    return _lower_case_fields(kustomization).get("kind") == "Component"
+
+
 def build_command(folder: Path) -> str:
     """Return the command that checks the images which the Kustomization in `folder` deploys."""
     return f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"

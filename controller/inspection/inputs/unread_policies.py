@@ -71,8 +71,7 @@ def find_unread(paths: Sequence[Path], limits: Limits, *, reports_builds: bool =
             unread += search.listed_in(root, root)  # `below` skips a root that lies below an earlier one
         except RecursionError:
             unread.append(Unread(root, "its Kustomizations are nested too deeply", root, "use fewer levels"))
-        if reports_builds:
-            unread += search.take_unparsed(root)
+        unread += search.take_unparsed(root)
     return unread
 
 
@@ -97,7 +96,7 @@ class _Search:
         self._read = {os.path.realpath(path) for path in paths if not _is_directory(path)}
         self._read.update(os.path.realpath(file) for path in paths for file in _files_read_in(path))
         self._seen = set(self._read)
-        self._read_files_by_path: dict[str, frozenset[str]] = {}
+        self._files_by_path: dict[str, frozenset[str]] = {}
         self._namespaces_in = cache(partial(_namespaces_of_policies, limits))
 
     def below(self, start: Path, root: Path, why: str = "") -> Iterator[Unread]:
@@ -114,7 +113,8 @@ class _Search:
                         yield Unread(path, why or _why_skipped(path), root)
                 elif _is_directory(path):
                     # The Kustomization of an application may lie below the policies, too. Its patches change none.
-                    listed = list(self.listed_in(path, root)) if path == start or self._read_files_at(path) else []
+                    has_policies = path == start or self._files_at(path) & self._read
+                    listed = list(self.listed_in(path, root)) if has_policies else []
                     yield from listed
                     if any(each.way_to_read for each in listed):
                         continue  # its other files may be patches, which no command accepts as policies
@@ -166,21 +166,23 @@ class _Search:
                 if isinstance(value, dict) and is_kustomization(value, str(file)):
                     yield file, value
 
-    def _read_files_at(self, path: Path) -> frozenset[str]:
-        """Return the files at `path` that Sigward reads: the file itself, or those that a Kustomization builds on."""
+    def _files_at(self, path: Path) -> frozenset[str]:
+        """Return the real path of a file, or those of the files that the Kustomization in a directory builds on."""
         real = os.path.realpath(path)
-        if real not in self._read_files_by_path:
-            self._read_files_by_path[real] = frozenset({real} & self._read)  # this also ends a loop of overlays
+        if real not in self._files_by_path:
+            self._files_by_path[real] = frozenset(filter(os.path.isfile, [real]))  # this also ends a loop of overlays
             entries = (entry for _, value in self._kustomizations_in(path) for entry in kustomizations.sources(value))
-            listed = [self._read_files_at(path / entry) for entry in entries if entry.isprintable()]
-            self._read_files_by_path[real] = self._read_files_by_path[real].union(*listed)
-        return self._read_files_by_path[real]
+            listed = [self._files_at(path / entry) for entry in entries if entry.isprintable()]
+            self._files_by_path[real] = self._files_by_path[real].union(*listed)
+        return self._files_by_path[real]
 
     def _field_that_moves_policies(self, folder: Path, kustomization: dict[str, Any]) -> str:
-        """Return `namespace` if that field puts a TrustPolicy, as Sigward has read it, into another namespace."""
+        """Return `namespace` if that field may put a TrustPolicy into another namespace than its file names."""
         if not (namespace := kustomizations.namespace(kustomization)):
             return ""
-        written = (each for file in self._read_files_at(folder) for each in self._namespaces_in(file))
+        if kustomizations.is_component(kustomization):
+            return "namespace"  # it applies to the resources of each Kustomization that lists it
+        written = (each for file in self._files_at(folder) for each in self._namespaces_in(file))
         return "namespace" if any(each != namespace for each in written) else ""
 
 

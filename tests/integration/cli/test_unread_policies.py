@@ -135,6 +135,18 @@ def _moved(_: pytest.MonkeyPatch) -> None:
     write("policies/kustomization.yaml", {"resources": ["own.yaml"], "namespace": "default"})
 
 
+def _moved_by_component(monkeypatch: pytest.MonkeyPatch) -> None:
+    _moved(monkeypatch)
+    write("policies/kustomization.yaml", {"resources": ["own.yaml"], "components": ["default"]})
+    write("policies/default/kustomization.yaml", {"kind": "Component", "namespace": "default"})
+
+
+def _moved_and_unread(monkeypatch: pytest.MonkeyPatch) -> None:
+    _moved(monkeypatch)
+    Path("policies/own.yaml").rename("own.yaml")
+    write("policies/kustomization.yaml", {"resources": ["../own.yaml"], "namespace": "default"})
+
+
 def _crowded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unread_policies, "MAX_ENTRIES", 3)
     for name in "abc":
@@ -173,6 +185,8 @@ SKIPPED: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
     "overlay that cannot be parsed": _overlay_with("patches: ["),
     "long chain of Kustomizations": _long_chain,
     "namespace": _moved,
+    "namespace of a Component": _moved_by_component,
+    "namespace for an unread file": _moved_and_unread,
     "too many entries": _crowded,
     "no permission": _forbidden,
 }
@@ -263,7 +277,15 @@ async def test_an_unread_revocation_keeps_its_selectors(project: Project) -> Non
 
 
 @pytest.mark.parametrize(
-    "reason", ["hidden file", "hidden directory", "another extension", "linked directory", "listed by a Kustomization"]
+    "reason",
+    [
+        "hidden file",
+        "hidden directory",
+        "another extension",
+        "linked directory",
+        "listed by a Kustomization",
+        "overlay that cannot be parsed",
+    ],
 )
 @pytest.mark.usefixtures("project")
 async def test_lint_names_what_it_skips(reason: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -272,3 +294,4 @@ async def test_lint_names_what_it_skips(reason: str, monkeypatch: pytest.MonkeyP
     SKIPPED[reason](monkeypatch)
     ran = await sigward("lint", "policies", "-o", "json")
     assert (ran.document["exitCode"], "was not checked" in ran.err) == (3, True)
+    assert "nothing to correct" not in (await sigward("lint", "policies")).out
