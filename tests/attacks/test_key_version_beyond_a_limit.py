@@ -9,22 +9,25 @@ from controller.base.settings import Limits
 from controller.gate.decision.report import Verdict
 from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, VULN
+from controller.tools.demo import payloads
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.signing_keys import SigningKey
 from tests.support.builders import scans
-from tests.support.builders.evidence import signature
+from tests.support.builders.evidence import signature, statement
 from tests.support.builders.indexes import CLEAN, DENIED
 from tests.support.builders.key_versions import ALL_VERSIONS, vault_listing, version
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.builders.stored_documents import DocumentBuilder, scanned
-from tests.support.drivers.gates import authority, policy
-from tests.support.scenes.deadlines import World
+from tests.support.drivers.gates import START, authority, policy
+from tests.support.scenes.deadlines import PRIVATE, World
 from tests.support.scenes.stored_documents import MANIFEST, stored_sbom_policy
 from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.logged import SigningParties, attestation_tag
 
 ALL, ENDED = {"kms": ALL_VERSIONS}, {"notAfter": "2020-01-01T00:00:00Z"}
+SBOM = {"select": "All", "of": ["release"], "packages": {"deny": ["pkg:npm/event-stream"]}}
 SCANNER = SigningKey.generate()
 WITH_SCANNER = [{"name": "release", "keys": [ALL]}, authority("scanner", SCANNER)]
 
@@ -54,10 +57,9 @@ async def test_a_failing_sbom_by_a_version_beyond_the_limit_is_not_overlooked(
             {"name": "release", "keys": [ALL]},
             *([authority("legacy", version(1))] if has_other_authority else []),
         ]
-        sbom = {"select": "All", "of": ["release"], "packages": {"deny": ["pkg:npm/event-stream"]}}
         require = [
             {"name": "signed", "signature": {"of": [each["name"] for each in authorities]}},
-            {"name": "sbom", "sbom": sbom},
+            {"name": "sbom", "sbom": SBOM},
         ]
         document = policy(authorities=authorities, require=require)
         world.documents += [Document(document), *vault_listing(*range(1, 21))]
@@ -109,10 +111,43 @@ async def test_a_verified_scan_is_not_taken_for_an_sbom_beyond_the_limit() -> No
         attest = partial(Signer(registry).attest, world.image)
         attest(SCANNER, predicate_type=VULN, predicate=scans.predicate(scans.trivy()))
         attest(version(20), predicate_type=CYCLONEDX, predicate=syft_cyclonedx("koa@2.0.0"))
-        sbom = {"select": "All", "of": ["release"], "packages": {"deny": ["pkg:npm/event-stream"]}}
-        require = [{"name": "cves", "vulnerabilities": {"of": ["scanner"]}}, {"name": "sbom", "sbom": sbom}]
+        require = [{"name": "cves", "vulnerabilities": {"of": ["scanner"]}}, {"name": "sbom", "sbom": SBOM}]
         world.documents += [Document(policy(authorities=WITH_SCANNER, require=require)), *vault_listing(*range(1, 21))]
         assert (await world.report()).verdict is Verdict.ALLOW
+
+
+@pytest.mark.parametrize(
+    ("package", "is_revoked", "expected"), [("event-stream@3.3.6", True, Verdict.DENY), ("koa@2.0.1", False, Verdict.ALLOW)]
+)
+async def test_a_revoked_cosigner_does_not_end_the_search_for_a_version(
+    package: str, expected: Verdict, *, is_revoked: bool
+) -> None:
+    async with FaultyRegistry() as registry:
+        world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=10))
+        signer, content = Signer(registry), statement(CYCLONEDX, syft_cyclonedx(package), world.image.digest)
+        envelope = payloads.envelope(content, SCANNER)
+        envelope["signatures"] += payloads.envelope(content, version(1))["signatures"]
+        signer.add_attestation(world.image, envelope, CYCLONEDX)
+        signer.attest(world.image, version(20), predicate_type=CYCLONEDX, predicate=syft_cyclonedx("koa@2.0.0"))
+        require = [{"name": "sbom", "sbom": SBOM | {"of": ["release", "scanner"]}}]
+        revoked = {"keys": [f"sha256:{SCANNER.fingerprint}"] if is_revoked else []}
+        written = policy(authorities=WITH_SCANNER, require=require, revoked=revoked)
+        world.documents += [Document(written), *vault_listing(*range(1, 21))]
+        assert (await world.report()).verdict is expected
+
+
+@pytest.mark.parametrize("limit", range(19, 24))
+async def test_a_failing_sbom_by_an_expired_version_refuses_wherever_the_limit_ends_its_checks(limit: int) -> None:
+    async with FaultyRegistry() as registry:
+        world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=limit))
+        content = statement(CYCLONEDX, syft_cyclonedx("event-stream@3.3.6"), world.image.digest)
+        # The timestamp is verified twice: to find that the key had expired, and to read what it says.
+        attestation_tag(Signer(registry), world.image, SigningParties(version(1), START - 3600, clock=PRIVATE.tsa), content)
+        keys = [ALL, {"kms": "hashivault://release/1", **ENDED}]
+        release = {"name": "release", "keys": keys, "trustRoot": "private", "transparencyLog": "Optional"}
+        written = policy(authorities=[release], require=[{"name": "sbom", "sbom": SBOM}])
+        world.documents += [Document(written), *vault_listing(*range(1, 21))]
+        assert (await world.report(forecasts=False)).verdict is Verdict.DENY
 
 
 def test_a_time_limit_that_the_next_rotation_would_lift_is_invalid() -> None:

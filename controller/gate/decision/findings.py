@@ -56,11 +56,13 @@ class VerifiedPiece(Struct, frozen=True):
         results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
         return any(not isinstance(result, Refused) or result.predicate_type is not None for result in results)
 
-    def gap_of_untried_keys(self, verifiers: Iterable[EvidenceVerifier]) -> Gap | None:
+    def gap_of_untried_keys(self, verifiers: Iterable[EvidenceVerifier], revoked: RevokedSigners) -> Gap | None:
         """Return a gap if the piece may be an attestation, and a limit has ended the search for its signer."""
         results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
         refusals = [result for result in results if isinstance(result, Refused)]
-        has_signer = any(isinstance(each, tuple) for each in results) or any(
+        # A revoked signer makes no document count, and an envelope may have a second signature.
+        signer_ids = [{fact.signer.id, *fact.depends_on} for each in results if isinstance(each, tuple) for fact in each]
+        has_signer = any(map(revoked.keys().isdisjoint, signer_ids)) or any(
             each.predicate_type is not None for each in refusals
         )
         at_limit = next((each for each in refusals if each.reason.code is Code.LIMIT_EXCEEDED), None)
@@ -92,7 +94,7 @@ class VerifiedEvidence(Struct, frozen=True):
     unused_documents: tuple[UnusedDocument, ...] = ()
     deleted: tuple[str, ...] = ()
 
-    def gaps_for(self, policy: CompiledPolicy, requirement_name: str) -> tuple[Gap, ...]:
+    def gaps_for(self, policy: CompiledPolicy, requirement_name: str, revoked: RevokedSigners) -> tuple[Gap, ...]:
         """Return `gaps`, and one for each piece that may be a document of the requirement by a key that was not tried.
 
         Rotations alone can move a failing document's key beyond `limits.verifications`.
@@ -103,7 +105,7 @@ class VerifiedEvidence(Struct, frozen=True):
             piece.evidence.id: gap
             for types, verifiers in policy.document_readers(requirement_name)
             for piece in self.pieces
-            if (gap := piece.gap_of_untried_keys(verifiers)) and piece.may_have_type(types, policy.verifiers)
+            if (gap := piece.gap_of_untried_keys(verifiers, revoked)) and piece.may_have_type(types, policy.verifiers)
         }
         return (*self.gaps, *untried.values())
 
@@ -179,7 +181,7 @@ class Findings(Struct, frozen=True):
         pieces = changed(self.pieces)
         return replace(self, now=time, pieces=pieces, evidence=evidence, platforms=platforms, is_projected=True)
 
-    def for_requirement(self, policy: CompiledPolicy, requirement_name: str) -> "Findings":
+    def for_requirement(self, policy: CompiledPolicy, requirement_name: str, revoked: RevokedSigners) -> "Findings":
         """Return the findings as a requirement sees them: the pieces of its policy's sources, and the gaps of its own.
 
         Documents without a signature of their own stay in `evidence`, until `stored_documents.py` assigns them to platforms.
@@ -199,11 +201,11 @@ class Findings(Struct, frozen=True):
                 if piece.evidence.defect is None or piece.may_be_trusted(policy.verifiers):
                     pieces.setdefault(piece.evidence.id, piece)
             if is_own:
-                gaps += evidence.gaps_for(policy, requirement_name)
+                gaps += evidence.gaps_for(policy, requirement_name, revoked)
                 unreadable += evidence.unreadable
                 unused_documents = evidence.unused_documents + unused_documents
         platforms = [
-            replace(platform, findings=platform.findings.for_requirement(policy, requirement_name))
+            replace(platform, findings=platform.findings.for_requirement(policy, requirement_name, revoked))
             if isinstance(platform.findings, Findings)
             else platform
             for platform in self.platforms

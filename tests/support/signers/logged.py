@@ -90,9 +90,9 @@ def signature_bundle(signer: Signer, image: Image, by: SigningParties) -> None:
     signer.refer(image, SIGSTORE_BUNDLE, bundled(by, statement(COSIGN_SIGN, {}, image.digest)), {})
 
 
-def attestation_tag(signer: Signer, image: Image, by: SigningParties) -> None:
+def attestation_tag(signer: Signer, image: Image, by: SigningParties, content: bytes = b"") -> None:
     """The timestamp covers all bytes of the stored envelope, not its signature."""
-    envelope = payloads.envelope(statement(SPDX, {}, image.digest), by.key)
+    envelope = payloads.envelope(content or statement(SPDX, {}, image.digest), by.key)
     stored = payloads.encode(envelope)
     signer.append(image, "att", DSSE, stored, _annotations(by, rekor.dsse(stored, envelope, by.verifier), stored))
 
