@@ -82,9 +82,9 @@ def namespace(kustomization: object) -> object:
     return _lower_case_fields(kustomization).get("namespace")
 
 
-def is_component(kustomization: object) -> bool:
-    """Whether a Kustomization is a Component, which changes the resources of another one."""
-    return _lower_case_fields(kustomization).get("kind") == "Component"
+def components(kustomization: object) -> list[str]:
+    """Return the directories and URLs of a Kustomization's Components."""
+    return [entry for entry in _as_list(_lower_case_fields(kustomization).get("components")) if isinstance(entry, str)]
 
 
 def build_command(folder: Path) -> str:

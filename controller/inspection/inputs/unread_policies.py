@@ -113,8 +113,7 @@ class _Search:
                         yield Unread(path, why or _why_skipped(path), root)
                 elif _is_directory(path):
                     # The Kustomization of an application may lie below the policies, too. Its patches change none.
-                    has_policies = path == start or self._files_at(path) & self._read
-                    listed = list(self.listed_in(path, root)) if has_policies else []
+                    listed = list(self.listed_in(path, root)) if path == start or self._builds_on_policies(path) else []
                     yield from listed
                     if any(each.way_to_read for each in listed):
                         continue  # its other files may be patches, which no command accepts as policies
@@ -153,7 +152,10 @@ class _Search:
     def take_unparsed(self, root: Path) -> list[Unread]:
         """Return the Kustomizations that could not be parsed since the last call. Any of them may change policies."""
         unparsed, self._unparsed = self._unparsed, {}
-        return [Unread(file, f"it cannot be parsed ({problem})", root, "correct it") for file, problem in unparsed.items()]
+        return [
+            Unread(file, f"it cannot be parsed ({problem})", root, "correct it or move it away")
+            for file, problem in unparsed.items()
+        ]
 
     def _kustomizations_in(self, folder: Path) -> Iterator[tuple[Path, dict[str, Any]]]:
         for file in (folder / name for name in KUSTOMIZATION_FILES):
@@ -176,20 +178,31 @@ class _Search:
             self._files_by_path[real] = self._files_by_path[real].union(*listed)
         return self._files_by_path[real]
 
+    def _builds_on_policies(self, folder: Path) -> bool:
+        """Whether the Kustomization in `folder` has a file that Sigward reads, or a TrustPolicy that it could move."""
+        return any(file in self._read or self._namespaces_in(file) for file in self._files_at(folder))
+
     def _field_that_moves_policies(self, folder: Path, kustomization: dict[str, Any]) -> str:
-        """Return `namespace` if that field may put a TrustPolicy into another namespace than its file names."""
-        if not (namespace := kustomizations.namespace(kustomization)):
-            return ""
-        if kustomizations.is_component(kustomization):
-            return "namespace"  # it applies to the resources of each Kustomization that lists it
-        written = (each for file in self._files_at(folder) for each in self._namespaces_in(file))
-        return "namespace" if any(each != namespace for each in written) else ""
+        """Return `namespace` if that field puts a TrustPolicy into another namespace than its file names."""
+        for namespace in self._namespaces_set_by(folder, kustomization):
+            if any(each != namespace for file in self._files_at(folder) for each in self._namespaces_in(file)):
+                return "namespace"
+        return ""
+
+    def _namespaces_set_by(self, folder: Path, kustomization: dict[str, Any]) -> Iterator[object]:
+        """Yield the `namespace` of a Kustomization and those of its Components, which also apply to its resources."""
+        if namespace := kustomizations.namespace(kustomization):
+            yield namespace
+        for entry in filter(str.isprintable, kustomizations.components(kustomization)):
+            for _, component in self._kustomizations_in(folder / entry):
+                yield from self._namespaces_set_by(folder / entry, component)
 
 
 def _namespaces_of_policies(limits: Limits, file: str) -> set[str]:
     try:
-        return {each.namespace for each in read_directory(Path(file), limits).documents if each.kind == "TrustPolicy"}
-    except Invalid:  # reading the policies reports this
+        documents = read_directory(Path(file), limits).documents if _has_policy(Path(file), limits) else ()
+        return {each.namespace for each in documents if each.kind == "TrustPolicy"}
+    except (Invalid, OSError):  # reading the policies, or the search, reports this
         return set()
 
 

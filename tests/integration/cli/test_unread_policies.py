@@ -147,6 +147,13 @@ def _moved_and_unread(monkeypatch: pytest.MonkeyPatch) -> None:
     write("policies/kustomization.yaml", {"resources": ["../own.yaml"], "namespace": "default"})
 
 
+def _moved_in_subdirectory(monkeypatch: pytest.MonkeyPatch) -> None:
+    _moved(monkeypatch)
+    Path("policies/team").mkdir()
+    for name in ("own.yaml", "kustomization.yaml"):
+        Path("policies", name).rename(f"policies/team/{name}")
+
+
 def _crowded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unread_policies, "MAX_ENTRIES", 3)
     for name in "abc":
@@ -185,6 +192,7 @@ SKIPPED: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
     "overlay that cannot be parsed": _overlay_with("patches: ["),
     "long chain of Kustomizations": _long_chain,
     "namespace": _moved,
+    "namespace in a subdirectory": _moved_in_subdirectory,
     "namespace of a Component": _moved_by_component,
     "namespace for an unread file": _moved_and_unread,
     "too many entries": _crowded,
@@ -217,7 +225,8 @@ async def test_a_patch_is_not_advised_as_a_policy(project: Project) -> None:
 
 async def test_a_namespace_moves_only_the_listed_policies(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     _moved(monkeypatch)
-    write("policies/kustomization.yaml", {"resources": ["release.yaml"], "namespace": "default"})
+    write("policies/default/kustomization.yaml", {"kind": "Component", "namespace": "default"})
+    write("policies/kustomization.yaml", {"resources": ["release.yaml"], "namespace": "default", "components": ["default"]})
     assert (await project.run("verify")).code == 0
 
 
