@@ -285,6 +285,9 @@ controller/inspection/prune/scans.py:
     checks: [scan_type is None]
     reason: There is no reader for another type, and `fail_closed` turns that error into the same refusal.
 controller/gate/decision/pinning.py:
+  - function: Pinning.would_change_match_if_enforced
+    checks: ["not any((not each.would_pin and each.scope.conditions and reads_pinned_name(each) for each in possible))"]
+    reason: It only saves work. The caller adds the Audit policies that match only the pinned name, and then finds none.
   - function: Pinning._may_match_only_when_pinned
     checks: [not audit_policies]
     reason: It only saves work. Without such policies, the loop below finds none, and the result is the same.

@@ -201,3 +201,11 @@ def test_manifest_given_for_another_digest() -> None:
     with pytest.raises(Refused) as caught:
         signed_content.signed_message(MessageSignature("", b"", b"", MANIFEST), OTHER)
     assert caught.value.reason.code is Code.DIGEST_MISMATCH
+
+
+def test_hashes_given_for_another_file() -> None:
+    signature = MessageSignature("", b"", b"", artifact_hashes=(("sha256", bytes.fromhex(IMAGE.hex)),))
+    assert signed_content.signed_message(signature, IMAGE).raw is None
+    with pytest.raises(Refused) as caught:
+        signed_content.signed_message(signature, OTHER)
+    assert caught.value.reason.code is Code.DIGEST_MISMATCH
