@@ -293,16 +293,11 @@ class DistrustedSigner(Refused):
 
 
 def distrusted(refusal: Refused, verify_otherwise: Callable[[], Facts]) -> Refused:
-    """Return `refusal` as a `DistrustedSigner` if `verify_otherwise`, which omits the check that has failed, passes.
-
-    If a limit ends that verification, return its error, so that the document does not look as if it had been examined.
-    """
+    """Return `refusal` as a `DistrustedSigner` if `verify_otherwise`, which omits the check that has failed, passes."""
     try:
         return DistrustedSigner(refusal, verify_otherwise())
     except (Refused, Undecided) as error:
         error.drop_frames()
-        if isinstance(error, Refused) and error.reason.code is Code.LIMIT_EXCEEDED and error.predicate_type is None:
-            return error
         return refusal
 
 

@@ -34,6 +34,7 @@ from controller.base.wording import first_few
 from controller.verify import signed_content
 from controller.verify.formats import log_entry, rekor_entry
 from controller.verify.keys import Message, NamedKey, fingerprint, parse
+from controller.verify.keys.work import spend_work
 from controller.verify.roots import TrustedRoot
 from controller.verify.transparency.log import VerifiedSignature
 
@@ -187,7 +188,9 @@ class KeyedAuthority:
             unlimited = {replace(key, window=ALWAYS): each for key, each in signatures.items() if key.window != ALWAYS}
             if refusal.reason.code is not Code.OUTSIDE_VALIDITY or not unlimited:
                 raise
-            raise distrusted(refusal, partial(verify_signers, unlimited)) from None
+            with_content = distrusted(refusal, partial(verify_signers, unlimited))
+            spend_work(0)  # raises if the limit has ended that verification, so that the document counts as unread
+            raise with_content from None
 
     def _verify_signers(
         self, evidence: Evidence, digest: Digest, signed_message: Message, signatures: Mapping[NamedKey, bytes], now: float
