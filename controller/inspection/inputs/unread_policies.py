@@ -184,18 +184,20 @@ class _Search:
 
     def _field_that_moves_policies(self, folder: Path, kustomization: dict[str, Any]) -> str:
         """Return `namespace` if that field puts a TrustPolicy into another namespace than its file names."""
-        for namespace in self._namespaces_set_by(folder, kustomization):
+        for namespace in self._namespaces_set_by(folder, kustomization, set()):
             if any(each != namespace for file in self._files_at(folder) for each in self._namespaces_in(file)):
                 return "namespace"
         return ""
 
-    def _namespaces_set_by(self, folder: Path, kustomization: dict[str, Any]) -> Iterator[object]:
+    def _namespaces_set_by(self, folder: Path, kustomization: dict[str, Any], visited: set[str]) -> Iterator[object]:
         """Yield the `namespace` of a Kustomization and those of its Components, which also apply to its resources."""
         if namespace := kustomizations.namespace(kustomization):
             yield namespace
         for entry in filter(str.isprintable, kustomizations.components(kustomization)):
-            for _, component in self._kustomizations_in(folder / entry):
-                yield from self._namespaces_set_by(folder / entry, component)
+            if (real := os.path.realpath(folder / entry)) not in visited:
+                visited.add(real)
+                for _, component in self._kustomizations_in(folder / entry):
+                    yield from self._namespaces_set_by(folder / entry, component, visited)
 
 
 def _namespaces_of_policies(limits: Limits, file: str) -> set[str]:

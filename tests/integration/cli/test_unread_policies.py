@@ -230,6 +230,13 @@ async def test_a_namespace_moves_only_the_listed_policies(project: Project, monk
     assert (await project.run("verify")).code == 0
 
 
+async def test_components_that_list_each_other_end_the_search(project: Project) -> None:
+    write("policies/kustomization.yaml", {"components": ["a"]})
+    for name in "abc":
+        write(f"policies/{name}/kustomization.yaml", {"kind": "Component", "components": ["../a", "../b", "../c"]})
+    assert (await project.run("verify")).code == 0
+
+
 async def test_the_kustomization_of_a_nested_directory_is_followed(project: Project) -> None:
     write("policies/production/kustomization.yaml", {"resources": ["../../shared/leak.yaml"]})
     write("shared/leak.yaml", REVOCATION)
