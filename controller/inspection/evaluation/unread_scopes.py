@@ -39,7 +39,7 @@ def advice_for_flag(file: Unread) -> str:
 def advice_for_one_path(file: Unread) -> str:
     """Advise the user of `verify-file` or `batch`, where the policies have a single path."""
     step = file.way_to_read or f"move its policies into a YAML file directly in {file.root}"
-    return f"{step}; if it is a backup or for another cluster, move it out of the directory"
+    return f"{step}; to leave it out, copy all other policies into one file, and name that file instead"
 
 
 def advice_for_tests(test_file: Path, file: Unread) -> str:

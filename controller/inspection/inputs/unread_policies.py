@@ -153,7 +153,7 @@ class _Search:
         """Return the Kustomizations that could not be parsed since the last call. Any of them may change policies."""
         unparsed, self._unparsed = self._unparsed, {}
         return [
-            Unread(file, f"it cannot be parsed ({problem})", root, "correct it or move it away")
+            Unread(file, f"it cannot be parsed ({problem})", root, "correct it, or name paths that do not include it")
             for file, problem in unparsed.items()
         ]
 

@@ -90,6 +90,7 @@ async def test_each_command_is_undecided_beside_an_unread_revocation(project: Pr
     shown = " ".join((ran.out + ran.err).replace("│", "").split())
     assert (ran.code, "leak.yaml was not applied" in shown) == (3, True), shown
     assert ("add --policy" in shown) == (command not in {"batch", "verify-file", "test"})
+    assert ("copy all other policies into one file" in shown) == (command in {"batch", "verify-file"})
 
 
 def test_the_table_has_each_command_with_a_flag_for_policies() -> None:
