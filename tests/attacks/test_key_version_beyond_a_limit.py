@@ -4,7 +4,8 @@ from functools import partial
 
 import pytest
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Code, Reason, Refused
+from controller.base.model.validity import Window
 from controller.base.settings import Limits
 from controller.gate.decision.report import Verdict
 from controller.policy.api.files import Document
@@ -13,8 +14,10 @@ from controller.tools.demo import payloads
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.signing_keys import SigningKey
+from controller.verify.authorities.public_keys import KeyedAuthority
+from controller.verify.keys import NamedKey, parse
 from tests.support.builders import scans
-from tests.support.builders.evidence import signature, statement
+from tests.support.builders.evidence import IMAGE, signature, statement
 from tests.support.builders.indexes import CLEAN, DENIED
 from tests.support.builders.key_versions import ALL_VERSIONS, vault_listing, version
 from tests.support.builders.node_sboms import syft_cyclonedx
@@ -162,3 +165,10 @@ def test_a_name_that_is_not_fetched_yet_keeps_its_time_limit() -> None:
     listing = vault_listing(1, 2, **{other: Reason(Code.KEY_UNAVAILABLE, "not fetched yet")})
     report = verdict([written, *listing], signature(version(1)))
     assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.KEY_UNAVAILABLE})
+
+
+def test_another_limit_does_not_replace_the_reason_of_an_expired_key() -> None:
+    key = NamedKey(name="old", key=parse(version(1).public_pem.encode()), window=Window(None, START - 1))
+    with pytest.raises(Refused) as caught:
+        KeyedAuthority("ci", [key], limits=Limits(signature_bytes=16)).verify(signature(version(1)), IMAGE, START)
+    assert caught.value.reason.code is Code.OUTSIDE_VALIDITY
