@@ -62,21 +62,23 @@ class HistoryWriter:
         self._clock = clock
         self._unflushed: _Sightings = {}
         self._flushed: _Sightings = {}  # waiting for `run`
+        self._common_names: dict[str, str] = {}  # from the snapshots of the waiting sightings
         self._due = asyncio.Event()
         self._stored: dict[str, int] = {}  # by namespace, a hash of the history as it was last read or written
 
-    def add(self, workload: Regarding, reports: Sequence[Report]) -> None:
+    def add(self, workload: Regarding, reports: Sequence[Report], snapshot: Snapshot) -> None:
         """Remember the signers of a Pod's images until `flush`.
+
+        The signers are named and compared by `snapshot`, which produced the reports. A later one may lack the versions of a
+        key, for example until the key is fetched. A rotation would then look like a new signer.
 
         To bound the memory, additional sightings are dropped while `limits.scannedPods` sightings wait.
         """
-        snapshot = self._policies.current
-        if snapshot is None:
-            return
         for report in reports:
             sighting = self._create_sighting(workload.namespace, report, snapshot)
             if sighting and len(self._unflushed) + len(self._flushed) < self._settings.limits.scanned_pods:
                 self._unflushed[_key(sighting)] = sighting, workload
+                self._common_names |= snapshot.common_signer_names
 
     def flush(self) -> None:
         """Pass the collected sightings to `run`, which compares them with the histories and stores them."""
@@ -134,12 +136,15 @@ class HistoryWriter:
     async def _record_flushed(self, history: Histories) -> None:
         """Add the flushed sightings to the histories, and report the changes."""
         flushed, self._flushed = self._flushed, {}
+        common_names = dict(self._common_names)
+        if not self._unflushed:
+            self._common_names.clear()
         sightings = [sighting for sighting, _workload in flushed.values()]
         for namespace in {sighting.namespace for sighting in sightings} - history.namespaces.keys():
             with contextlib.suppress(SigwardError):  # `_save` tries again, and writes nothing until that succeeds
                 await self._read_again(history, namespace)
         full_before = set(history.full)
-        for changes in history.add(sightings, self._now(), _common_names(self._policies.current)):
+        for changes in history.add(sightings, self._now(), common_names):
             for change in changes:
                 _sighting, workload = flushed[_key(change.sighting)]
                 self._report(workload, change)
@@ -226,16 +231,6 @@ def seen_signer(signer: Signer, builder: str, now: datetime, policies: Sequence[
         first_seen=now,
         last_seen=now,
     )
-
-
-def _common_names(snapshot: Snapshot | None) -> dict[str, str]:
-    """Return one name for all entries that a key with `/*` can have in a history: its versions, and its two spellings."""
-    common_names: dict[str, str] = {}
-    for policy in snapshot.policies if snapshot else ():
-        for signer_id, (name, *_) in policy.rotating_keys.items():
-            common_name = f"hashivault://{name.key}/*"
-            common_names |= dict.fromkeys((signer_id, common_name, f"openbao://{name.key}/*"), common_name)
-    return common_names
 
 
 def _content_hash(spec: HistorySpec) -> int:

@@ -30,8 +30,12 @@ from controller.policy.compile.compiled import Snapshot
 
 
 class Evaluation(Struct, frozen=True):
-    """A report for each image of a Pod. `all_reports` also has those about the other names of these images."""
+    """A report for each image of a Pod. `all_reports` also has those about the other names of these images.
 
+    `snapshot` has the policies that decided. Others may be in force by the time that the evaluation ends.
+    """
+
+    snapshot: Snapshot
     reports: tuple[Report, ...] = ()
     all_reports: tuple[Report, ...] = ()
     observed: tuple[Observed, ...] = ()
@@ -93,7 +97,7 @@ class PodEvaluator:
         """Evaluate the images in `pod.subjects`. The evidence may be `extra_age` seconds older than `cache.evidenceTtl`."""
         gate, subjects = self._gate, pod.subjects
         if not subjects:
-            return Evaluation()
+            return Evaluation(snapshot)
         if extra_age > 0:
             gate = gate.with_evidence_ttl(self._settings.cache.evidence_ttl + extra_age, snapshot)
         source = self._source
@@ -114,7 +118,7 @@ class PodEvaluator:
         # `corrected` compares the two, and returns the reports about the images that really run.
         running_digests = RunningDigests(self._digests, Caller(source, pod.namespace, deadline), evaluate)
         corrected = await running_digests.corrected(pod, reports)
-        return Evaluation(corrected, tuple(all_reports), observed)
+        return Evaluation(snapshot, corrected, tuple(all_reports), observed)
 
     async def close(self) -> None:
         """Stop the lookups of manifests."""

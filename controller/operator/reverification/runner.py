@@ -437,7 +437,7 @@ class Reverification:
         self._probes.add(group, reports)
         if self._history is not None and not shape.is_template:
             part = self._table.namespaces[shape.namespace]
-            self._history.add(part.workload_of(part.rows[min(group.names)].owner), reports)
+            self._history.add(part.workload_of(part.rows[min(group.names)].owner), reports, evaluation.snapshot)
         if self._evidence is not None:
             of_next_pod = reports if shape.is_template or shape.is_mirror else [each.report for each in evaluation.observed]
             self._evidence.note_running(group, of_next_pod, evaluation.all_reports)

@@ -497,6 +497,16 @@ class Snapshot(Struct, frozen=True, dict=True):
         """The `exceptions`, arranged for finding those of an image."""
         return ExceptionIndex(self.exceptions)
 
+    @cached_property
+    def common_signer_names(self) -> Mapping[str, str]:
+        """Maps the signer IDs of the versions of a key with `/*`, and both spellings of its name, to a single name."""
+        common_names: dict[str, str] = {}
+        for policy in self.policies:
+            for signer_id, (name, *_) in policy.rotating_keys.items():
+                common_name = f"hashivault://{name.key}/*"
+                common_names |= dict.fromkeys((signer_id, common_name, f"openbao://{name.key}/*"), common_name)
+        return common_names
+
     def void_exceptions(self, now: float) -> list[tuple[str, Reason]]:
         """Return the names of the exceptions that are invalid, or unexpired and beyond the limit, with the reason."""
         too_many = Reason(Code.LIMIT_EXCEEDED, "there are too many TrustExceptions", f"at most {len(self.exceptions)}")

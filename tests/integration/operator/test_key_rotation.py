@@ -8,14 +8,15 @@ from typing import Any
 import pytest
 
 from controller.base.settings.kms import KmsSettings
-from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.builders.key_versions import ALL_VERSIONS, version
 from tests.support.drivers.cluster import CTP, running_pod
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import policy
-from tests.support.drivers.webhook_in_cluster import asked, until
+from tests.support.drivers.webhook_in_cluster import PATIENCE, asked, until
 from tests.support.scenes.shared_evidence import Installation
+from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.servers.transit import Transit, serving_transit
@@ -97,8 +98,33 @@ async def test_neither_the_switch_nor_a_rotation_is_a_change_of_signer(
     assert ALL_VERSIONS in shown.out
 
 
-def deploy(site: Installation, number: int) -> None:
+async def test_a_policy_change_during_a_verification_is_no_change_of_signer(site: Installation, transit: Transit) -> None:
+    patient = site.settings.limits.model_copy(update={"follow_timeout": PATIENCE, "read_timeout": PATIENCE})
+    site.settings = site.settings.model_copy(update={"limits": patient})
+    transit.rotate(version(2))
+    trust(site, "hashivault://release/1")
+    async with site.operator():
+        await until(lambda: len(history(site)) == 1)
+        (first_version,) = history(site)
+        site.api.delete("pods", "web", "shop")  # or its image would add the name with `/*` to the history
+        trust(site, ALL_VERSIONS)
+        await until(lambda: listed_versions(site) == 2)
+
+        released = asyncio.Event()
+        image = deploy(site, 2)
+        held = site.registry.inject(faults.held_until(released), path=image.digest.hex)
+        await until(lambda: held.hits)
+        trust(site, "hashivault://missing/*")
+        await until(lambda: "key hashivault://missing/* cannot be used" in str(site.api.all(CTP)))
+        released.set()
+        await until(lambda: str(image.digest) in str(site.api.all("signerhistories")))
+    assert changes(site) == []
+    assert history(site) == [first_version, ALL_VERSIONS]
+
+
+def deploy(site: Installation, number: int) -> Image:
     """Run a new image of `shop/web` that this version has signed."""
     image = ImageBuilder(site.registry).image("shop/web", str(number), content=bytes(number))
     Signer(site.registry).sign(image, version(number))
     site.api.put("pods", running_pod(f"web-{number}", str(image.pinned)))
+    return image
