@@ -153,6 +153,20 @@ async def test_a_failing_sbom_by_an_expired_version_refuses_wherever_the_limit_e
         assert (await world.report(forecasts=False)).verdict is Verdict.DENY
 
 
+async def test_a_failing_sbom_by_an_expired_key_refuses_if_the_limit_ends_only_the_checks_of_a_second_one() -> None:
+    async with FaultyRegistry() as registry:
+        # Five units find both keys, and verify the timestamp twice for the first but only once for the second.
+        world = World(registry, ImageBuilder(registry).image("shop/web", "1"), limits=Limits(verifications=5))
+        content = statement(CYCLONEDX, syft_cyclonedx("event-stream@3.3.6"), world.image.digest)
+        parties = SigningParties(version(1), START - 3600, clock=PRIVATE.tsa)
+        attestation_tag(Signer(registry), world.image, parties, content, cosigner=version(2))
+        keys = [{"pem": version(number).public_pem, **ENDED} for number in (1, 2)]
+        release = {"name": "release", "keys": keys, "trustRoot": "private", "transparencyLog": "Optional"}
+        world.documents += [Document(policy(authorities=[release], require=[{"name": "sbom", "sbom": SBOM}]))]
+        report = await world.report(forecasts=False)
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.PACKAGE_DENIED})
+
+
 def test_a_time_limit_that_the_next_rotation_would_lift_is_invalid() -> None:
     written = policy_document(spec({"name": "a", "keys": [ALL, {"kms": "hashivault://release", **ENDED}]}))
     report = verdict([written, *vault_listing(1, 2, 3)], signature(version(2)))

@@ -25,7 +25,15 @@ from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage, UnreadableLogEntry
 from controller.base.model.reference import Digest
 from controller.base.model.validity import ALWAYS, Period
-from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, distrusted, fail_closed
+from controller.base.model.verified import (
+    DistrustedSigner,
+    Signer,
+    TrustedKey,
+    UnreadableStatement,
+    Verified,
+    distrusted,
+    fail_closed,
+)
 from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace
@@ -189,7 +197,8 @@ class KeyedAuthority:
             if refusal.reason.code is not Code.OUTSIDE_VALIDITY or not unlimited:
                 raise
             with_content = distrusted(refusal, partial(verify_signers, unlimited))
-            spend_work(0)  # raises if the limit has ended that verification, so that the document counts as unread
+            if not isinstance(with_content, DistrustedSigner):
+                spend_work(0)  # raises if the limit has ended that verification, so that the document counts as unread
             raise with_content from None
 
     def _verify_signers(

@@ -90,9 +90,14 @@ def signature_bundle(signer: Signer, image: Image, by: SigningParties) -> None:
     signer.refer(image, SIGSTORE_BUNDLE, bundled(by, statement(COSIGN_SIGN, {}, image.digest)), {})
 
 
-def attestation_tag(signer: Signer, image: Image, by: SigningParties, content: bytes = b"") -> None:
+def attestation_tag(
+    signer: Signer, image: Image, by: SigningParties, content: bytes = b"", cosigner: SigningKey | None = None
+) -> None:
     """The timestamp covers all bytes of the stored envelope, not its signature."""
-    envelope = payloads.envelope(content or statement(SPDX, {}, image.digest), by.key)
+    content = content or statement(SPDX, {}, image.digest)
+    envelope = payloads.envelope(content, by.key)
+    if cosigner:
+        envelope["signatures"] += payloads.envelope(content, cosigner)["signatures"]
     stored = payloads.encode(envelope)
     signer.append(image, "att", DSSE, stored, _annotations(by, rekor.dsse(stored, envelope, by.verifier), stored))
 
