@@ -249,11 +249,14 @@ class Engine:
 
     def missing_roots(self) -> frozenset[str]:
         """Return the names of the trusted roots, KMS keys and feeds of the policies in force that are not fetched yet."""
-        return self._roots.missing() | self._kms_keys.missing() | self.missing_feeds()
+        return self._roots.missing() | self.missing_keys_and_feeds()
 
-    def missing_feeds(self) -> frozenset[str]:
-        """Return `feed NAME` for each feed that is not fetched yet, unless its registry has only a bad feed."""
-        return frozenset(
+    def missing_keys_and_feeds(self) -> frozenset[str]:
+        """Return the URI of each KMS key and `feed NAME` for each feed that is not fetched yet.
+
+        A feed is left out if its registry has only a bad feed.
+        """
+        return self._kms_keys.missing() | frozenset(
             f"feed {name}"
             for name, state in self.feed_states().items()
             if state.is_awaited or (state.feed is None and self._expects_new_roots())

@@ -304,9 +304,10 @@ class Leader:
         """Verify running images. A round does not wait for registries that are known to be down (`gate.unawaited`)."""
         export_doubts(self._telemetry, RunningCounts(is_first_round=True))
         # Without its feed, a policy with `onStale: Deny` would report all its workloads after each start of an operator.
+        # Without a key with `/*`, a version that the policy also has as a `pem` would be reported as a new signer.
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self._settings.roots.start_wait):
-                while self._engine.missing_feeds():  # noqa: ASYNC110 - this happens once, and a short delay does no harm
+                while self._engine.missing_keys_and_feeds():  # noqa: ASYNC110 - this happens once, and may end a bit late
                     await asyncio.sleep(_POLICY_CHECK)
         await self._apply_new_roots()
         with not_awaiting(self._engine.gate.unawaited):

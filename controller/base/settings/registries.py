@@ -180,7 +180,10 @@ class RootSettings(SettingsPart):
     timeout: Seconds = Field(default=60.0, description="Maximum time of a refresh.")
     start_wait: Seconds = Field(
         default=20.0,
-        description="Maximum time for which a new replica is not ready because it has never fetched a trusted root or feed.",
+        description=(
+            "Maximum time for which a new replica is not ready because it has never fetched a trusted root, KMS key or "
+            "feed. A new operator waits as long for keys and feeds before it checks running images."
+        ),
     )
     max_stale: Seconds | None = Field(
         default=None,

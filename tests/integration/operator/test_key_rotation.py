@@ -122,6 +122,20 @@ async def test_a_policy_change_during_a_verification_is_no_change_of_signer(site
     assert history(site) == [first_version, ALL_VERSIONS]
 
 
+async def test_a_version_that_is_also_a_pem_is_no_new_signer_after_a_restart(site: Installation, transit: Transit) -> None:
+    trust(site, ALL_VERSIONS)
+    async with site.operator():
+        await until(lambda: history(site))
+    transit.rotate(version(2))
+    keys = [{"kms": ALL_VERSIONS}, {"pem": version(2).public_pem}]
+    site.api.put(CTP, policy(authorities=[{"name": "release", "keys": keys}]))
+    image = deploy(site, 2)
+    transit.delay = 2
+    async with site.operator():
+        await until(lambda: str(image.digest) in str(site.api.all("signerhistories")))
+    assert (changes(site), history(site)) == ([], [ALL_VERSIONS])
+
+
 def deploy(site: Installation, number: int) -> Image:
     """Run a new image of `shop/web` that this version has signed."""
     image = ImageBuilder(site.registry).image("shop/web", str(number), content=bytes(number))

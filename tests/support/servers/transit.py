@@ -3,6 +3,7 @@
 https://github.com/openbao/openbao/blob/df6ce2ce/internal/builtin/logical/transit/path_keys.go
 """
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -19,10 +20,11 @@ VARIABLES = ("VAULT_ADDR", "VAULT_TOKEN", "VAULT_CACERT", "BAO_ADDR", "BAO_TOKEN
 
 
 class Transit:
-    """A transit engine with the key `release`. `key` is its description."""
+    """A transit engine with the key `release`. `key` is its description, and `delay` the seconds until a response."""
 
     def __init__(self) -> None:
         self.address = ""
+        self.delay = 0.0
         self.key: dict[str, Any] = {
             "type": "ecdsa-p256",
             "supports_signing": True,
@@ -40,6 +42,7 @@ class Transit:
             self.key["keys"][str(self.key["latest_version"])] = {"name": "P-256", "public_key": key.public_pem}
 
     async def read(self, request: web.Request) -> web.Response:
+        await asyncio.sleep(self.delay)
         if request.headers.get("X-Vault-Token") != "secret-of-the-user":
             return web.json_response({"errors": ["permission denied"]}, status=403)
         return web.json_response({"data": self.key})
